@@ -40,7 +40,7 @@ export interface StepAttempt extends StepContext {
   readonly checkpoint: unknown;
   /**
    * Restarts the `heartbeatTimeout`, and saves a checkpoint of up to 64 KiB if one is given. It resolves once that is
-   * saved, and need not be awaited. No checkpoint is saved while the cluster has a process of Troupe 0.2.
+   * saved, and need not be awaited.
    *
    * @throws TROUPE_VALUE_REFUSED, TROUPE_WORKFLOW_TOO_LARGE
    * @throws (rejects) the reason of `signal`, once it has aborted

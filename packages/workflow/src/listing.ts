@@ -1,7 +1,6 @@
 /** Reads pages of runs from the store, through the index by status where that is complete. */
 
 import { actorError, optionInvalid } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import { describeNamespace, kernelOf } from '@troupe/entity/extension';
 import { readStates } from '@troupe/entity/internal';
 import { type Lifetime, limitedCall, mustBeInteger, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
@@ -63,7 +62,7 @@ export async function listRuns(
 async function isIndexed(lifetime: Lifetime, workflow: string, limits: RequestOptions): Promise<boolean> {
   const { owner } = lifetime.host;
   const kernel = kernelOf(owner);
-  if (lifetime.isClosed || !clusterSupports(kernel, '0.3')) return false;
+  if (lifetime.isClosed) return false;
   const { acceptsAnyType, wasAlwaysIndexed } = (await describeNamespace(owner, 'workflow')) ?? {};
   if (acceptsAnyType === false) return false;
   if (wasAlwaysIndexed === true) return true;

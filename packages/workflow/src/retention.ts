@@ -1,6 +1,6 @@
 /** Applies a lowered `retention` to the runs that have ended. */
 
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import { describeNamespace, isStopping, kernelOf } from '@troupe/entity/extension';
 import { isTransient } from '@troupe/protocol/internal';
 import type { Lifetime } from '@troupe/service-kit';
@@ -17,7 +17,6 @@ export function checkRetention(lifetime: Lifetime, workflow: string, retention: 
   const isStopped = (): boolean => lifetime.isClosed || isStopping(host.owner, 'workflow');
   const retry = (): void => void (cancel = host.after(DELAY.retry, check));
   const check = async (): Promise<void> => {
-    if (!clusterSupports(kernel, '0.4')) return retry();
     // The pass keeps its progress in a record type of its own.
     if ((await describeNamespace(host.owner, 'workflow'))?.acceptsAnyType === false) return;
     try {

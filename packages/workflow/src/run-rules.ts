@@ -1,7 +1,7 @@
 /** The rules of a run. They are stored when it begins, so every process continues it alike, whatever its own defaults. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 
 export interface RunRules {
   /** How events reach waits. `legacy/lent-events.ts` describes the values other than `ordered`. */
@@ -13,13 +13,12 @@ export interface RunRules {
   readonly uniqueChildIds: boolean;
 }
 
-/** Returns the rules of the program's defaults, as far as every process of the cluster can replay them. */
+/** Returns the rules of the program's defaults. */
 export function rulesForNewRun(kernel: BareKernel): RunRules {
   const defaults = kernel.use(Defaults);
-  const [events, isUpgraded] = [defaults.get('workflowEvents'), clusterSupports(kernel, '0.4')];
   return {
-    events: events === 'ordered' && !isUpgraded ? 'lent' : events,
-    startsNextRun: defaults.get('unreadEventStartsRun') && isUpgraded,
+    events: defaults.get('workflowEvents'),
+    startsNextRun: defaults.get('unreadEventStartsRun'),
     longRetries: defaults.get('longStepRetries'),
     parkOnError: defaults.get('parkOnError'),
     uniqueChildIds: defaults.get('uniqueChildIds'),

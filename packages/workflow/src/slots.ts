@@ -138,7 +138,8 @@ export function takeSlots(run: Run, turns: readonly Turn[]): boolean {
     run.park(storeError(error));
     return false;
   }
-  if (run.useFormat(2)) state.slots = { keys, held: 0 };
+  run.useFormat(2);
+  state.slots = { keys, held: 0 };
   acquireNext(run);
   return false;
 }

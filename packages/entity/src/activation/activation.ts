@@ -5,7 +5,7 @@
 
 import { actorError } from '@troupe/actors';
 import { type ActorLogger, actorLogger, type BareKernel, EntityAddress } from '@troupe/actors/host';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Collection } from '../data/collection.ts';
 import { digestOf } from '../data/payload-digest.ts';
@@ -517,14 +517,13 @@ export class Activation implements Sender, Receiver<CallContext> {
     ]);
   }
 
-  /** Release 0.2 remembers and finds request ids without their scope. */
+  /** Release 0.2 stored request ids without their scope. */
   private requestKind(kind: string, work: Work, digest: number | undefined): string {
     const { requestId, payload } = work;
     if (requestId === undefined) return kind;
     const scope = this.type.hooks.requestScope?.(this.state, payload);
     const isKnown = (as: string): boolean => this.contents.requests?.find(as, requestId) !== undefined;
-    const isScoped =
-      scope !== undefined && (isKnown(`${kind}\n${scope}`) || (clusterSupports(this.kernel, '0.3') && !isKnown(kind)));
+    const isScoped = scope !== undefined && (isKnown(`${kind}\n${scope}`) || !isKnown(kind));
     return this.contents.requestKind(isScoped ? `${kind}\n${scope}` : kind, work, digest);
   }
 

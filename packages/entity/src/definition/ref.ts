@@ -1,15 +1,7 @@
 /** References to entities. */
 
 import { hash } from 'node:crypto';
-import {
-  actorError,
-  mustBeObject,
-  mustBeSignal,
-  mustHaveOnly,
-  optionInvalid,
-  type Streams,
-  type Tell,
-} from '@troupe/actors';
+import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid, type Streams, type Tell } from '@troupe/actors';
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import { Caller, isCompensationKey } from '@troupe/service-kit/internal';
 import { encodeValue } from '../data/values.ts';
@@ -18,7 +10,6 @@ import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { callerGate, callerOf, ownerGate } from '../delivery/output-gate.ts';
 import { AFTER, originAfter, type Predecessor } from '../delivery/request-order.ts';
 import { requestOf, tellUnsaved } from '../delivery/tells.ts';
-import { nameOf } from '../errors.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { StreamReader } from '../routing/stream-reader.ts';
@@ -269,9 +260,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
-  if ((await router.call(withOrigin(kernel, options, request), options?.signal)).value === 'accepted') return;
-  const message = `${nameOf(definition.name, key)} is on a process whose version of Troupe has no durable sends. Finish the upgrade.`;
-  throw actorError('TROUPE_UNKNOWN_HANDLER', message);
+  await router.call(withOrigin(kernel, options, request), options?.signal);
 }
 
 function stream(

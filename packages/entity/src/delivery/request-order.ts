@@ -10,7 +10,6 @@ import type { Requests } from './requests.ts';
 /** The handler and the request id of an earlier call. */
 export type Predecessor = readonly [kind: string, requestId: string];
 
-/** Release 0.3 ignores the field, and runs the call. */
 type OrderedOrigin = Origin & { readonly after?: Predecessor };
 
 /** The key of the `Predecessor` in the options of an ask. */

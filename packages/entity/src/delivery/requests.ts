@@ -8,7 +8,6 @@
  * `erasesReplies`, it also discards their replies.
  */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { PackedRows } from '../data/packed-rows.ts';
@@ -31,8 +30,6 @@ const KEPT = {
 } as const;
 /** The record keeps this many ids if the store cannot hold the archive. */
 const WITHOUT_ATTACHMENTS = 8_192;
-/** The record keeps this many ids while the cluster has a process of release 0.2, which reads no archive. */
-const FOR_RELEASE_0_2 = 1_024;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
 
@@ -190,9 +187,8 @@ export class Requests {
   }
 
   private get inRecord(): number {
-    const { type, contents, kernel } = this.activation;
-    if (type.durable && !contents.canAttach) return WITHOUT_ATTACHMENTS;
-    return clusterSupports(kernel, '0.3') ? KEPT.inRecord.value : FOR_RELEASE_0_2;
+    const { type, contents } = this.activation;
+    return type.durable && !contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord.value;
   }
 
   private openArchive(): RequestArchive {

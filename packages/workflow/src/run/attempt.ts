@@ -1,7 +1,7 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports, Defaults, TimeSlice } from '@troupe/actors/internal';
+import { Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import {
@@ -258,8 +258,9 @@ export class Attempt {
       this.endAllowance();
     }
     try {
-      const limit = clusterSupports(this.kernel, '0.3') ? BYTES_MAX.result : BYTES_MAX.input;
-      return this.reportOf({ value: encode(`the result of '${name}'`, kind === 'step' ? result : undefined, limit) });
+      return this.reportOf({
+        value: encode(`the result of '${name}'`, kind === 'step' ? result : undefined, BYTES_MAX.result),
+      });
     } catch (error) {
       // The step has taken effect, so it is not repeated.
       return this.reportOf({ error: storeError(error, name), isUnstorable: true });
@@ -286,9 +287,7 @@ export class Attempt {
       });
     }
     const report = this.failure(error, task.random());
-    // A process of 0.2 would replay the run without the error's fields, and could take another branch.
-    const isKept = report.retryIn === undefined && clusterSupports(this.kernel, '0.3');
-    return isKept ? { ...report, thrown: encodeThrown(error) } : report;
+    return report.retryIn === undefined ? { ...report, thrown: encodeThrown(error) } : report;
   }
 
   private contextOf(task: BackgroundContext, checkpoint: unknown): StepAttempt {

@@ -1,6 +1,5 @@
 /** The messages between a run and its children. */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import { hasOutboxRoom, tellReliably } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
 import { storeError } from '../errors.ts';
@@ -50,10 +49,7 @@ export function notifyParent(run: Run): void {
   if (parent === undefined) return;
   const error =
     status === 'completed' ? undefined : failureOf(definition.name, ctx.key, state, (bytes) => run.decode(bytes));
-  const failure = error && {
-    error: storeError(error),
-    thrown: clusterSupports(kernel, '0.3') ? encodeThrown(error) : undefined,
-  };
+  const failure = error && { error: storeError(error), thrown: encodeThrown(error) };
   tellReliably(ctx, runRef(kernel, parent.workflow, parent.id), 'childEnded', {
     parent,
     value,

@@ -1,7 +1,7 @@
 /** The entity type whose entities are the runs of one workflow. */
 
 import { isDeepStrictEqual } from 'node:util';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
@@ -83,7 +83,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         const run = new Run(definition, state, ctx);
         // A peer can take the shard after the stop has begun, but before this host begins to wait for its steps.
         const endsSoon = isStopping(ctx, 'workflow') && !run.kernel.use(Defaults).get('finishesStepsOnStop');
-        releaseAttempts(run, reason === 'moved' && !endsSoon && clusterSupports(run.kernel, '0.4'));
+        releaseAttempts(run, reason === 'moved' && !endsSoon);
         run.wait();
       },
     },
@@ -124,7 +124,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         state.pending.length === 0 ? undefined : change(state, ctx, (run) => onReports(run, report)),
       checkpoint(state, report: Payload<'checkpoint'>, ctx: Context) {
         const pending = pendingFor(state, report);
-        if (pending === undefined || !clusterSupports(kernelOf(ctx), '0.3')) return;
+        if (pending === undefined) return;
         state.version ??= 2;
         pending.hasCheckpoint = true;
         ctx.items.put(checkpointKey(state.generation, pending.index), report.value);

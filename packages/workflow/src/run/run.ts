@@ -5,7 +5,7 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
 import { codeWaitsOf } from '@troupe/entity/internal';
@@ -34,8 +34,6 @@ import { WorkflowNode } from './workflow-node.ts';
 
 /** The delay after a read has failed, or while the outbox is full, in milliseconds. */
 const RETRY = 1_000;
-/** How often a run that needs the new format checks whether the cluster has been upgraded, in milliseconds. */
-const UPGRADE_POLL = 30_000;
 /** A handler that has this many bytes to write leaves the rest to the next one. */
 const WRITE_BYTES_MAX = threshold('workflow.run.writeBytesMax', 2 ** 20, [1, 64, 1_024]);
 
@@ -119,18 +117,9 @@ export class Run {
     this.continueAt = Math.min(this.continueAt, this.now + delay);
   }
 
-  /** Stores the run in a version of the format. Returns false if the run must wait for an upgrade first. */
-  useFormat(version: 1 | 2 | 3): boolean {
-    if (version === 1 || version <= (this.state.version ?? 1)) return true;
-    const release = version === 2 ? '0.3' : '0.4';
-    if (clusterSupports(this.kernel, release)) this.state.version = version;
-    if (this.state.version === version) return true;
-    this.ctx.log.warn(
-      {},
-      `a run uses a feature of Troupe ${release}, and waits until all processes have been upgraded`,
-    );
-    this.continueIn(UPGRADE_POLL);
-    return false;
+  /** Raises the version of the stored run, so that a release that would misread it rejects it. */
+  useFormat(version: 1 | 2 | 3): void {
+    if (version !== 1 && version > (this.state.version ?? 1)) this.state.version = version;
   }
 
   /** @throws TROUPE_WORKFLOW_TOO_LARGE */

@@ -1,6 +1,6 @@
 /** Gives the turns of a run to its function, and turns the function's decisions into pending operations. */
 
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import { decodeOn, serviceOf } from '@troupe/entity/extension';
 import { assertDefined } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
@@ -77,12 +77,12 @@ export async function runFunction(run: Run, execution: Execution, turns: Turn[])
   run.park(execution.problem);
 }
 
-function timeOf({ now, state, kernel }: Run, { at, decisions }: Turn): number {
+function timeOf({ now, state }: Run, { at, decisions }: Turn): number {
   if (decisions !== undefined) return decisions.at ?? at;
-  return state.version !== undefined || (now - at > LATE_AFTER && clusterSupports(kernel, '0.3')) ? now : at;
+  return state.version !== undefined || now - at > LATE_AFTER ? now : at;
 }
 
-/** Records a turn unless it parks the run or must wait. Returns whether the function can take another. */
+/** Records a turn unless it parks the run. Returns whether the function can take another. */
 function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions): boolean {
   const { end } = execution;
   let output: Uint8Array | undefined;
@@ -94,10 +94,7 @@ function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions
     run.park(storeError(error));
     return false;
   }
-  if (!run.useFormat(formatOf(run, decisions, output))) {
-    run.memory.execution = undefined;
-    return false;
-  }
+  run.useFormat(formatOf(run, decisions, output));
   const known = turn.decisions?.commands.length ?? 0;
   record(run, turn, decisions);
   updatePending(run, execution, decisions, decisions.commands.length - known);
@@ -128,7 +125,8 @@ function holdsError(run: Run, execution: Execution, turn: Turn, error: unknown):
   run.memory.execution = undefined;
   if (source !== turn.input || !source.attempts || state.applied >= (state.retriedTurns ?? 0))
     run.park(storeError(error));
-  else if (run.useFormat(2)) {
+  else {
+    run.useFormat(2);
     record(run, turn, { commands: [], isVoid: true });
     const step = pendingOf(assertDefined(execution.operations.all[source.index], 'the failed step'), 0);
     state.pending.push({ ...step, starts: source.attempts, hasCheckpoint: true });

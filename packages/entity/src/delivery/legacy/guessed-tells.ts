@@ -2,7 +2,7 @@
 
 import { actorError } from '@troupe/actors';
 import type { BareKernel, EntityAddress } from '@troupe/actors/host';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { Caller } from '@troupe/service-kit/internal';
 import { ATTACHED_MAX } from '../outgoing.ts';
@@ -13,8 +13,7 @@ import { post, tellUnsaved, usesOutbox } from '../tells.ts';
 const warned = new WeakMap<BareKernel, Set<string>>();
 
 /** Whether such a tell throws. `entity.start` only warns, because released programs send them. */
-const isStrict = ({ activation: { surroundings, kernel } }: OutputGate): boolean =>
-  surroundings.kind === 'durable' && clusterSupports(kernel, '0.3');
+const isStrict = ({ activation: { surroundings } }: OutputGate): boolean => surroundings.kind === 'durable';
 
 export function guessedTell(target: EntityAddress, kind: string, payload: unknown): void {
   const gate = gateOfTell(target, kind);
