@@ -1,6 +1,7 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect, start } from '@troupe/durable';
+import { instanceFrom } from '@troupe/protocol';
 import { openTable } from '@troupe/storage';
 import { suiteDirectory } from '@troupe/test/directories';
 import { createSystem } from '@troupe/threads';
@@ -88,6 +89,18 @@ test('a damaged record is reported, and the others are listed', SLOW, async () =
   const onUnreadable = vi.fn();
   expect(await Array.fromAsync(data.entities({ onUnreadable }))).toMatchObject([{ key: 'other' }]);
   expect(onUnreadable.mock.calls).toMatchObject([[{ definition: 'Account', key: 'acme/ann' }]]);
+});
+
+test('instances keep their data, although their classes are not loaded', () => {
+  const money = instanceFrom({ name: 'shop.Money', data: { cents: 5n } });
+  const standard = [new Headers({ a: '1' }), new URLSearchParams('b=2'), new URL('https://example.com/')];
+  expect(JSON.parse(toJson([money, ...standard, new AggregateError([7], 'all')]))).toEqual([
+    { $type: 'instance', registeredName: 'shop.Money', value: { cents: { $type: 'bigint', value: '5' } } },
+    { $type: 'Headers', value: [['a', '1']] },
+    { $type: 'URLSearchParams', value: [['b', '2']] },
+    { $type: 'URL', value: 'https://example.com/' },
+    { $type: 'Error', value: { name: 'AggregateError', message: 'all', errors: [7] } },
+  ]);
 });
 
 test('values that JSON lacks are tagged', () => {
