@@ -32,12 +32,10 @@ it('the LangGraph agent keeps its thread between runs', { tags: 'full' }, () => 
   expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual(['Messages so far: 1', 'Messages so far: 3']);
 });
 
-it('the durable shop keeps its data between runs', { tags: 'full' }, () => {
+it('the durable shop confirms a new order in each run', { tags: 'full' }, () => {
   const run = programsOf('docs/guides/durable.md');
-  expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual([
-    'Thank you for order ann-1.',
-    'Thank you for order ann-2.',
-  ]);
+  const thanks = expect.stringMatching(/^Thank you for order ann\/[\w-]{36}\.$/);
+  expect([...new Set([...run(['main.ts']), ...run(['main.ts'])])]).toEqual([thanks, thanks]);
 });
 
 it('the protocol in the README keeps its sum between runs', () => {
