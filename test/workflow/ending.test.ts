@@ -4,8 +4,11 @@ import { define, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 
-it('logs a run that fails', async () => {
-  const kit = await setUp(define(async (_flow, order) => order.items));
+it('logs a run that a bug fails under the defaults of 0.3 (parkOnError)', async () => {
+  const kit = await setUpUnder(
+    '0.3',
+    define(async (_flow, order) => order.items),
+  );
   await kit.begin();
   expect(kit.logged('a run has failed')).toMatchObject([{ level: 'error', fields: { err: { name: 'TypeError' } } }]);
 });
@@ -59,7 +62,7 @@ describe('an unread event that was sent with begin', () => {
     ['0.3', 'completed'],
     ['0.4', 'cancelled'],
     ['0.4', 'terminated'],
-  ] as const)('is only reported under %s if the run is %s', async (defaults, status) => {
+  ] as const)('is only reported under %s if the run is %s (unreadEventStartsRun)', async (defaults, status) => {
     const { kit, send } = await setUpDigest(defaults);
     for (const note of ['one', 'two']) await send(note);
     await kit.restart();
@@ -85,17 +88,20 @@ it('deletes only a run that has ended, and then accepts its id again', async () 
 it.each([
   ['0.3', 'completed'],
   ['0.4', undefined],
-] as const)('under %s, an ended run is %s after a lowered retention has passed', async (defaults, status) => {
-  const keptFor = (retention: number) => define(async () => {}, 'W', { retention });
-  const kit = await setUpUnder(defaults, keptFor(Infinity));
-  await kit.begin();
-  await kit.system.advance(2 * HOUR);
-  await kit.restart(keptFor(3 * HOUR));
-  await kit.system.advance(HOUR / 2);
-  expect(await kit.get()).toBeDefined();
-  await kit.system.advance(HOUR / 2 + 1_000);
-  expect((await kit.get())?.status).toBe(status);
-});
+] as const)(
+  'under %s, an ended run is %s after a lowered retention has passed (retentionOfEndedRuns)',
+  async (defaults, status) => {
+    const keptFor = (retention: number) => define(async () => {}, 'W', { retention });
+    const kit = await setUpUnder(defaults, keptFor(Infinity));
+    await kit.begin();
+    await kit.system.advance(2 * HOUR);
+    await kit.restart(keptFor(3 * HOUR));
+    await kit.system.advance(HOUR / 2);
+    expect(await kit.get()).toBeDefined();
+    await kit.system.advance(HOUR / 2 + 1_000);
+    expect((await kit.get())?.status).toBe(status);
+  },
+);
 
 it.each([
   [2, 1],

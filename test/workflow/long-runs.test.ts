@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream';
 import type { Flow, StepAttempt } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
-import { define, never, setUp } from './fixtures/kit.ts';
+import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 const MIB = 2 ** 20;
@@ -27,7 +27,7 @@ describe('continue-as-new', () => {
     await kit.system.advance(1.5 * HOUR);
     await kit.restart();
     for (const number of [10, 11]) await send(number);
-    expect(await kit.result(2 * HOUR)).toBe('r/c 0 1 2 3 r#1/c 4 5 6 7 r#2/c 8 9 10 11');
+    expect(await kit.result(2 * HOUR)).toMatch(/^r\/c\S+ 0 1 2 3 r\/c\S+ 4 5 6 7 r\/c\S+ 8 9 10 11$/);
     expect([keys.size, (await kit.get())?.generation, await kit.begin([])]).toEqual([6, 2, 'r']);
     expect((await kit.workflows.history('W', 'r')).filter(({ kind }) => kind === 'step')).toHaveLength(1);
     const items = await kit.store.listItems?.({ type: 'workflow:W', key: 'r', limit: 1, bytes: MIB });
@@ -49,13 +49,13 @@ describe('continue-as-new', () => {
     expect(await kit.result(3 * HOUR)).toBe('kept');
   });
 
-  it('ignores a child of the previous generation', async () => {
+  it('ignores a child of the previous generation, with the ids of 0.3 (uniqueChildIds)', async () => {
     const Child = define((flow) => flow.sleep(HOUR).then(() => flow.id), 'Child');
     const W = define(async (flow, isFirst) => {
       const child = flow.child('c', Child, 0);
       return isFirst ? flow.sleep(1).then(() => flow.continueAsNew(false)) : child;
     });
-    const kit = await setUp(W, Child);
+    const kit = await setUpUnder('0.3', W, Child);
     await kit.begin(true);
     expect([await kit.result(2 * HOUR), (await kit.workflows.get(Child, 'r/c'))?.status]).toEqual([
       'r#1/c',
@@ -109,7 +109,9 @@ it('resumes a step at its checkpoint after a restart, a missing heartbeat and an
     if (attempt === 3) return heartbeat('x'.repeat(70_000));
     return attempt === 1 ? never() : Promise.reject(new Error('no'));
   };
-  const kit = await setUp(define((flow) => flow.step('s', action, { heartbeatTimeout: 5_000 })));
+  const kit = await setUp(
+    define((flow) => flow.step('s', action, { heartbeatTimeout: 5_000, retry: { attempts: 3 } })),
+  );
   await kit.begin();
   await kit.system.advance(41_000);
   await kit.restart();

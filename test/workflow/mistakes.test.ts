@@ -23,7 +23,7 @@ it('waits for entities to start, and applies a step and its compensation with on
     if (depth < 6) return flow.child('c'.repeat(128), W, depth + 1);
     // The compensation first repeats the step's call, which may not have arrived.
     await flow.step('charge', add(-30, -30), { ...once, compensate: add(-30, 30, 30) });
-    throw new Error('out of stock');
+    throw new StepRejection('out of stock');
   });
   const kit = await setUp(W);
   await kit.begin(0);

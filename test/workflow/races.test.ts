@@ -14,8 +14,9 @@ describe.each<[string, Race]>([
     ['directly', (wait) => wait],
     ['with then', (wait) => wait.then(String)],
     ['with catch and finally', (wait) => wait.catch(String).finally(() => {})],
-  ])('leaves its event to the next wait, if raced %s', async (_how, derive) => {
-    const kit = await setUp(
+  ])('leaves its event to the next wait, if raced %s under the defaults of 0.3', async (_how, derive) => {
+    const kit = await setUpUnder(
+      '0.3',
       define(async (flow) => {
         const seen = [];
         for (let round = 0; round < 4; round++) {
@@ -120,8 +121,9 @@ describe.each(['0.2', '0.3', '0.4'] as const)('flow.race under %s', (defaults) =
   });
 });
 
-it('gives an event only to the callback that handles it, although its wait has lost a Promise.race', async () => {
-  const kit = await setUp(
+it('gives an event only to the callback that handles it, although its wait has lost a Promise.race under the defaults of 0.3', async () => {
+  const kit = await setUpUnder(
+    '0.3',
     define(async (flow) => {
       let isStopped = false;
       await Promise.race([flow.waitFor('stop').then(() => void (isStopped = true)), flow.sleep(1)]);
@@ -152,7 +154,7 @@ it.each(['sleep', 'wait'])('runs the callbacks of a %s in native order, on which
     return order;
   }
   const body = define((flow) => orderAfter(kind === 'sleep' ? flow.sleep(1) : flow.waitFor('e')));
-  const kit = await (kind === 'sleep' ? setUp(body) : setUpUnder('0.4', body));
+  const kit = await setUp(body);
   await kit.begin();
   if (kind === 'wait') await kit.workflows.send('W', 'r', 'e');
   expect(await kit.result()).toEqual(await orderAfter(new Promise(setImmediate)));
@@ -186,4 +188,28 @@ it('settles an awaited wait that a new promise also follows', async () => {
   await kit.begin();
   await kit.workflows.send('W', 'r', 'e', 1);
   expect(await kit.result()).toEqual([1, 1]);
+});
+
+const nap = async (flow: Flow): Promise<void> => await flow.sleep(1);
+
+it.each<[string, string[], (flow: Flow, cancel: Promise<unknown>) => Promise<unknown>]>([
+  [
+    'a chain of operations in flow.race',
+    ['child workflow'],
+    (flow, cancel) => flow.race([cancel, flow.sleep(1).then(() => flow.sleep(HOUR))]),
+  ],
+  ['a converted result in flow.race', [], (flow, cancel) => flow.race([cancel, flow.sleep(1).then(async () => 1)])],
+  ['an async function in Promise.race', ['use flow.race'], (flow, cancel) => Promise.race([cancel, nap(flow)])],
+  [
+    'an async function in Promise.any',
+    ['use flow.race'],
+    (flow, cancel) => Promise.any([cancel.then(String), nap(flow)]),
+  ],
+  ['an async function in Promise.all', [], (flow, cancel) => Promise.all([cancel, nap(flow), flow.sleep(HOUR)])],
+])('for a wait beside %s, warnings name the fixes %j', async (_what, fixes, combine) => {
+  const kit = await setUp(define((flow) => combine(flow, flow.waitFor('cancel')).then(() => flow.sleep(HOUR))));
+  await kit.begin();
+  await kit.restart();
+  await kit.settle(kit.workflows.send('W', 'r', 'cancel'));
+  expect(kit.logged('.race').map(({ text }) => text)).toEqual(fixes.map((fix) => expect.stringContaining(fix)));
 });

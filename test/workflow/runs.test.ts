@@ -1,7 +1,7 @@
 import { defineEntity, startEntities } from 'troupe/entity';
 import { attach, beginWorkflow, type Flow, StepRejection, sendEvent } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
-import { define, never, setUp } from './fixtures/kit.ts';
+import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 const LARGE = 'x'.repeat(300_000);
@@ -125,7 +125,7 @@ describe('a step', () => {
     await kit.system.advance(9_000);
     expect((await kit.get())?.pending).toMatchObject([{ name: 's', failures: 1, error: { code: 'E_NO' } }]);
     expect(await kit.result(30_000)).toMatchObject(
-      coded('TROUPE_WORKFLOW_FAILED', { cause: { name: 'RangeError', code: 'E_NO' } }),
+      coded('TROUPE_WORKFLOW_PARKED', { cause: { name: 'RangeError', code: 'E_NO' } }),
     );
     expect([attempts, (await kit.get())?.error?.step]).toEqual([[1, 2, 3], 's']);
   });
@@ -157,7 +157,7 @@ describe('a step', () => {
     await kit.system.advance(9_000);
     expect((await kit.get())?.status).toBe('running');
     await kit.system.advance(1_100);
-    expect(await kit.get()).toMatchObject({ status: 'failed', error: coded('TROUPE_WORKFLOW_STEP_TIMEOUT') });
+    expect(await kit.get()).toMatchObject({ status: 'parked', error: coded('TROUPE_WORKFLOW_STEP_TIMEOUT') });
   });
 
   it.each([
@@ -226,7 +226,7 @@ describe('compensation', () => {
     const { calls, step } = journal();
     const Child = define((flow) => step(flow, 'child').then(() => step(flow, 'x', never)), 'Child');
     const W = define((flow) =>
-      step(flow, 'a').then(() => Promise.all([step(flow, 'b', never), flow.child('c', Child, 1)])),
+      step(flow, 'a').then(() => Promise.all([step(flow, 'b', never), flow.child('c', Child, 1, { id: 'r/c' })])),
     );
     const kit = await setUp(W, Child);
     await kit.begin();
@@ -241,15 +241,25 @@ describe('compensation', () => {
     expect(calls).toEqual(expected);
   });
 
+  it('undoes a step that was interrupted, although its next attempt is rejected', async () => {
+    const { calls, step } = journal();
+    const charge = () => (calls.push('charge') === 1 ? never() : Promise.reject(new StepRejection('no funds')));
+    const kit = await setUp(define((flow) => step(flow, 'refund', charge)));
+    await kit.begin();
+    await kit.restart();
+    expect(await kit.result()).toMatchObject(coded('TROUPE_WORKFLOW_FAILED'));
+    expect(calls).toEqual(['charge', 'charge', 'refund:undefined']);
+  });
+
   it('parks the run when it fails, until a retry', async () => {
     let isBroken = true;
     const compensate = () => isBroken && Promise.reject(new Error('down'));
     const options = { compensate, compensationRetry: { attempts: 2 } };
     const kit = await setUp(
-      define((flow) => flow.step('s', () => 1, options).then(() => Promise.reject(new Error('bug')))),
+      define((flow) => flow.step('s', () => 1, options).then(() => Promise.reject(new StepRejection('bug')))),
     );
     await kit.begin();
-    expect(await kit.result(1_000)).toMatchObject(
+    expect(await kit.result(5_000)).toMatchObject(
       coded('TROUPE_WORKFLOW_PARKED', { message: `W "r" is parked at 's': down` }),
     );
     isBroken = false;
@@ -259,10 +269,13 @@ describe('compensation', () => {
 
   it('undoes a completed child, and reports a failed or conflicting one to the parent', async () => {
     const undone: unknown[] = [];
-    const Child = define(async (_flow, n: number) => (n === 0 ? Promise.reject(new Error('zero')) : 2 * n), 'Child');
+    const Child = define(
+      async (_flow, n: number) => (n === 0 ? Promise.reject(new StepRejection('zero')) : 2 * n),
+      'Child',
+    );
     const W = define(async (flow) => {
       const compensate = ({ result }: { result: unknown }) => undone.push(result);
-      await flow.child('a', Child, 4, { compensate });
+      await flow.child('a', Child, 4, { id: 'r/a', compensate });
       await flow.child('b', Child, 4, { id: 'r/a' }).catch((error) => flow.step('note', () => undone.push(error.code)));
       await flow.child('c', Child, 0, { compensate });
     });
@@ -277,7 +290,9 @@ describe('compensation', () => {
   it('does not give the result of an undone child to a later parent with the same id', async () => {
     const Child = define(async () => 'booked', 'Child');
     const body = (flow: Flow, fails: boolean) =>
-      flow.child('c', Child, 0, { compensate() {} }).then((value) => (fails ? Promise.reject(new Error('no')) : value));
+      flow
+        .child('c', Child, 0, { id: 'c', compensate() {} })
+        .then((value) => (fails ? Promise.reject(new StepRejection('no')) : value));
     const kit = await setUp(define(body, 'W', { retention: HOUR }), Child);
     await kit.begin(true);
     await kit.system.advance(2 * HOUR);
@@ -326,8 +341,8 @@ describe('changed code', () => {
     },
   );
 
-  it('shares one function through a marker, and a rollback blocks only new runs', async () => {
-    const kit = await setUp(version('a'));
+  it('shares one function through a marker, and a rollback parks only new runs under the defaults of 0.3 (waitsForCode)', async () => {
+    const kit = await setUpUnder('0.3', version('a'));
     for (const id of ['old', 'older']) await kit.settle(kit.workflows.begin('W', 0, { id }));
     await kit.restart(version('a', 'new'));
     await kit.begin();

@@ -27,7 +27,7 @@ it('lets a detached child outlive its parent, even if it is not awaited', async 
   });
   const kit = await setUp(W, Child);
   await kit.begin();
-  expect(await kit.result(2 * HOUR)).toEqual(['r/a', 'TROUPE_WORKFLOW_ID_CONFLICT']);
+  expect(await kit.result(2 * HOUR)).toEqual([expect.stringMatching(/^r\/a/), 'TROUPE_WORKFLOW_ID_CONFLICT']);
   expect(await kit.workflows.list({ workflow: Child, status: 'completed' })).toHaveLength(2);
 });
 

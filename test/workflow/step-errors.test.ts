@@ -88,29 +88,17 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
   });
 });
 
-it.each([
-  ['immediately', 0],
-  ['while its next attempt waits', 2_500],
-])('does not repeat a suspect that outlasts a failed save, and ends %s', async (_name, delay) => {
-  const reply = Promise.withResolvers<string>();
-  const charge = vi
-    .fn(() => reply.promise)
-    .mockImplementationOnce(never)
-    .mockImplementationOnce(never);
-  const kit = await setUpUnder(
-    '0.4',
-    define((flow) => flow.step('charge', () => charge())),
-  );
+it('does not park a step, however often failed saves interrupt it', async () => {
+  let starts = 0;
+  const kit = await setUp(define((flow) => flow.step('s', ({ attempt }) => (++starts > 8 ? attempt : never()))));
   await kit.begin();
-  for (const starts of [1, 2, 3]) {
-    while (charge.mock.calls.length < starts) await kit.system.advance(100);
+  for (let outages = 0; outages < 8; outages++) {
     kit.disk.failsSave = true;
     await kit.settle(kit.workflows.send('W', 'r', 'note', undefined, { timeout: 40 }), 50);
     kit.disk.failsSave = false;
+    await kit.system.advance(15_000);
   }
-  await kit.system.advance(delay);
-  reply.resolve('paid');
-  expect([await kit.result(60_000), charge.mock.calls.length]).toEqual(['paid', 3]);
+  expect(await kit.get()).toMatchObject({ status: 'completed', output: 1 });
 });
 
 it('repeats a step that ends early because its checkpoint was not saved', async () => {

@@ -1,11 +1,14 @@
 export {
+  beginStep,
   codeWaitsOf,
   detachBackground,
   epochOf,
+  handlesMessage,
   internalSignalOf,
   isAbandoned,
   lastingWorkOf,
   mayBeAffected,
+  servedSince,
   throwIfAborted,
 } from './activation/handler-access.ts';
 export { partIdsOf } from './data/attachments.ts';
@@ -17,6 +20,7 @@ export {
   encodeRecord,
   pack,
   type Sequence,
+  type StepId,
   unpack,
 } from './data/record.ts';
 export { decodeValue } from './data/values.ts';

@@ -24,9 +24,9 @@ export const optionsOf = (workflow: AnyWorkflow): Definition | undefined => defi
  * @example
  * ```ts
  * export const Signup = defineWorkflow(import.meta, 'Signup', async (flow, email: string) => {
- *   await flow.step('welcome', ({ key }) => sendMail(email, 'Welcome', key));
+ *   await flow.step('welcome', ({ uniqueKey }) => sendMail(email, 'Welcome', uniqueKey));
  *   await flow.sleep(24 * 3_600_000);
- *   await flow.step('tips', ({ key }) => sendMail(email, 'Three tips', key));
+ *   await flow.step('tips', ({ uniqueKey }) => sendMail(email, 'Three tips', uniqueKey));
  * });
  * ```
  */

@@ -19,7 +19,7 @@ export type AnyWorkflow = Workflow<any, unknown>;
 
 /** The basic fields of a step's argument. `StepAttempt` has all of them. */
 export interface StepContext {
-  /** The idempotency key. It is the same in every attempt of the step and of its compensation. */
+  /** Pairs a step with its compensation. It is the same in all their attempts, and in a later run with the same id. */
   readonly key: string;
   /** One more than the number of failed attempts. */
   readonly attempt: number;
@@ -32,7 +32,7 @@ export interface StepContext {
 /** The argument of a step's function: a `StepContext` with the key for outside APIs and with heartbeats. */
 export interface StepAttempt extends StepContext {
   /**
-   * The idempotency key for an outside API: a UUID that is the same in every attempt, but differs between the step, its
+   * The idempotency key for an outside API or an entity: a UUID that is the same in every attempt, but differs between the step, its
    * compensation, and a later run with the same id.
    */
   readonly uniqueKey: string;
@@ -141,7 +141,8 @@ export interface Flow {
    * leaves its event to the next one. A withdrawn sleep or wait resumes with its deadline if it is awaited again. A step
    * is aborted and a child is cancelled, so race them with `Promise.race` if they should continue.
    *
-   * @param operations Up to 1,000 promises of steps, sleeps, waits or children, with or without `then` and `catch`.
+   * @param operations Up to 1,000 promises of steps, sleeps, waits or children, with or without `then` and `catch`. Only
+   * the first operation of a chain takes part, and a warning is logged if the winner awaits further ones.
    * @example
    * ```ts
    * const approver = await flow.race([flow.waitFor('approval'), flow.sleep(86_400_000)]);

@@ -2,6 +2,7 @@
 
 import { type BareKernel, EntityAddress } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
+import type { StepId } from '@troupe/entity/internal';
 import { nameOf, restoreError, restoreThrown, workflowError } from './errors.ts';
 import type { HistoryEntry, Outcome, RunError } from './history.ts';
 import type { RunRules } from './run-rules.ts';
@@ -81,6 +82,8 @@ export interface Pending {
   /** The attempts that have begun, including those that were interrupted. */
   starts: number;
   failures: number;
+  /** When the last attempt began, and under which epoch of the shard. */
+  began?: readonly [at: number, epoch: number];
   /** See `AttemptProgress`. It is absent until a crash interrupts an attempt. Only release 0.2 reads `spent`. */
   progress?: { spent: number; crashes: number; isAlone: boolean };
   /** Set while the attempt waits for its turn among the suspects, when a crash cannot be its fault. */
@@ -130,6 +133,8 @@ export interface RunState {
   pending: Pending[];
   /** The steps and children from this index on are not in `pending` yet. */
   backlog?: number | undefined;
+  /** Set once a step of this generation has failed. A retry of the run may repeat that step. */
+  hasFailedStep?: true | undefined;
   /** The number of turns when the run was last retried. */
   retriedTurns?: number | undefined;
   /** While the run continues as new: its input, the turns of the unused events, and how many have been copied. */
@@ -256,6 +261,26 @@ export function runRef(kernel: BareKernel, workflow: string, id: string): Entity
 /** Distinguishes a run from every other, also from one with the same id. */
 export const identityOf = (workflow: string, id: string, { startedAt, nonce, generation }: RunState): string =>
   `${workflow}/${startedAt}/${nonce}/${generation}/${id}`;
+
+/** Identifies a step or a compensation to the entities that it calls. The result is stored. */
+export const stepIdOf = (
+  workflow: string,
+  id: string,
+  { startedAt, nonce = 0, generation = 0 }: Pick<RunState, 'startedAt' | 'nonce' | 'generation'>,
+  { name, kind }: Pick<Pending, 'name' | 'kind'>,
+): StepId => [
+  `${typeOf(workflow)}/${id}`,
+  `${startedAt}/${Math.floor(nonce * 2 ** 30)}`,
+  `${generation}/${name.toWellFormed()}`,
+  kind as StepId[3],
+];
+
+/** Whether a step of this run, or its compensation, can run again. */
+export function mayRepeat(state: RunState, [, run, step]: StepId): boolean {
+  const [, current, prefix] = stepIdOf('', '', state, { name: '', kind: 'step' });
+  if (run !== current || !step.startsWith(prefix) || state.endedAt !== undefined) return false;
+  return state.hasFailedStep ?? state.pending.some(({ name }) => prefix + name.toWellFormed() === step);
+}
 
 /** Whether a wait for the result of a run is over. */
 export const hasOutcome = ({ turns, endedAt, parked }: RunState): boolean =>

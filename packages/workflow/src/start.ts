@@ -13,6 +13,7 @@ import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
 import { monitorWorkflows } from './monitor.ts';
 import { checkRetention } from './retention.ts';
+import { LeaseKeeper } from './run/detached.ts';
 import { type RunState, typeOf } from './run-state.ts';
 import { Schedules } from './schedules.ts';
 import { Slots } from './slots.ts';
@@ -74,6 +75,7 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
         workflows.flatMap((each) => optionsOf(each) ?? []),
       );
       const kernel = kernelOf(lifetime.host.owner);
+      kernel.use(LeaseKeeper);
       classifyStates(kernel, 'workflow', ({ endedAt }: RunState) => (endedAt === undefined ? 'work' : 'data'));
       if (names.length > 0) kernel.use(DurableWork).drainOnSigint();
       return handle;

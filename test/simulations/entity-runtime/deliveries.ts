@@ -8,6 +8,7 @@ import { REQUESTED } from '../../../packages/simulations/src/model/durable/part.
 import { collect } from '../../../packages/simulations/src/model/run.ts';
 import { DAY, type Harness, LAZY_SAVE, SLACK, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
+import { ID_EXPIRY } from './request-ids.ts';
 
 interface State {
   readonly sent: number[];
@@ -320,10 +321,10 @@ export class Deliveries implements Workload {
     const { run, store } = harness;
     const [key, isAcknowledged] = [`blank ${run.nextId()}`, run.oneIn(2, 'acknowledged')];
     let handled = 0;
-    const expectAfter = async (downtime: number, hasRecord: boolean): Promise<void> => {
+    const expectAfter = async (downtime: number, hasRecord: boolean, uptime = 100): Promise<void> => {
       await harness.sleep(2 * LAZY_SAVE);
       await harness.interrupt(downtime);
-      await harness.sleep(100);
+      await harness.sleep(uptime);
       run.expect('the record and the handled messages', [store.rows.has(`Peer/${key}`), handled], [hasRecord, 1]);
     };
     this.#fault = () => (isAcknowledged ? undefined : 'lost receipt');
@@ -342,6 +343,6 @@ export class Deliveries implements Workload {
     handled = 0;
     for (const pause of [run.choose('pause', 20), 200]) await harness.sleep(pause).then(send);
     store.latency = 0;
-    await expectAfter(DAY, false);
+    await expectAfter(DAY, false, ID_EXPIRY);
   }
 }

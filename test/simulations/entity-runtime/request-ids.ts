@@ -35,6 +35,8 @@ interface Remembered extends Call {
 }
 
 const RETENTION = 600_000;
+/** A generous bound for the time after which an id is gone, from its call or a later restart. */
+export const ID_EXPIRY: number = RETENTION + 60_000;
 const REPLY_BYTES_MAX = 2 ** 18;
 const DISCARDED = 'TROUPE_ENTITY_REPLY_DISCARDED';
 const replyOf = (count: number, bytes: number): string | undefined =>
@@ -76,6 +78,7 @@ export class RequestIds implements Workload {
   readonly #remembered = new Map<string, Remembered>();
   readonly #total = { ids: 0, bytes: 0 };
   #count = 0;
+  #startedAt = 0;
 
   constructor(harness: Harness) {
     const { run, store } = (this.#harness = harness);
@@ -96,6 +99,7 @@ export class RequestIds implements Workload {
       durable: this.#isDurable,
       on,
     });
+    harness.onSystem = () => void (this.#startedAt = harness.now());
     harness.definitions = [this.#definition];
     if (this.#isDurable && harness.tiny('requests.keptInRecord') === undefined) this.#storeOldIds();
   }
@@ -108,7 +112,7 @@ export class RequestIds implements Workload {
     const harness = this.#harness;
     await this.#call('ask', this.#newCall('erase'));
     await harness.interrupt(DAY);
-    await harness.sleep(4 * LAZY_SAVE);
+    await harness.sleep(ID_EXPIRY);
     harness.run.expect('the rows a day after erasing', [harness.store.rows.size, harness.store.parts.size], [0, 0]);
   }
 
@@ -212,12 +216,13 @@ export class RequestIds implements Workload {
   }
 
   #expire(): Promise<void> {
-    this.#harness.setClockForward(this.#harness.run.pick('time', [0.5 * RETENTION, RETENTION + 1]));
+    this.#harness.setClockForward(this.#harness.run.pick('time', [0.5 * RETENTION, ID_EXPIRY + 1]));
     return this.#inspect();
   }
 
   async #restart(): Promise<void> {
     await this.#harness.interrupt(this.#harness.run.pick('downtime', [0, 0, 0.9 * RETENTION, RETENTION]));
+    this.#startedAt = this.#harness.now();
     if (this.#isDurable) return;
     this.#remembered.clear();
     this.#count = 0;
@@ -299,14 +304,15 @@ export class RequestIds implements Workload {
     );
     const idsMax = (harness.tiny('requests.keptInRecord') ?? 64) + (harness.tiny('requests.keptPage') ?? 64);
     if (store.acceptsAnyType) harness.expectBetween('the ids in the record', requests.length, 1, idsMax - 1);
+    const isOverdue = (at: number): boolean => Math.max(at, this.#startedAt) + ID_EXPIRY < begin;
     run.expect(
       'the expired ids',
-      requests.slice(0, -64).filter(([, , , at = 0]) => at < begin - RETENTION),
+      requests.slice(0, -64).filter(([, , , at = 0]) => isOverdue(at)),
       [],
     );
     run.expect(
       'the expired pages',
-      archive.filter(([, expiresAt]) => expiresAt < begin),
+      archive.filter(([, expiresAt]) => isOverdue(expiresAt - RETENTION)),
       [],
     );
     if (harness.tiny('request-archive.mergedMax') === undefined)
@@ -316,7 +322,11 @@ export class RequestIds implements Workload {
         0,
         Math.log2(this.#total.ids) + 2,
       );
-    run.expect('the pages and their expiry', [store.parts.size, row.dueAt], [archive.length, archive[0]?.[1]]);
+    run.expect(
+      'the pages, and whether they will expire',
+      [store.parts.size, row.dueAt !== undefined],
+      [archive.length, archive.length > 0],
+    );
     for (const rows of [requests, ...store.parts.values().map(unpack)] as EntityRecord['requests'][]) {
       const replyBytes = rows.slice(-1_024).reduce((sum, [, reply]) => sum + reply.length, 0);
       harness.expectBetween('the bytes of replies', replyBytes, 0, REPLY_BYTES_MAX);

@@ -10,10 +10,10 @@ export interface Disturbance {
   until: number;
 }
 
-/** A host of a cluster that stops gives its steps this long. */
+/** The manual's time for the steps of a stopping host without a `drainTimeout`. */
 const GRACE_TICKS = 2_250;
-/** How often an attempt on a former owner of its shard checks for a timeout or a cancellation. */
-const LEASE_PERIOD = 500;
+/** A generous bound for an attempt on a former owner of its shard to notice a timeout or a cancellation. */
+const NOTICE_TICKS = 2_000;
 const LOST_CALLS_MAX = 4;
 
 export class AttemptRules {
@@ -36,10 +36,10 @@ export class AttemptRules {
     );
   }
 
-  /** Only the crashes of a single process are counted exactly, by `Suspects`. A lost shard counts as a crash too. */
+  /** Only the crashes of a single process are counted exactly, by `Suspects`. A shard that passes to another host after an outage counts too. */
   mayBeSuspect({ begunAt }: Job, time: number): boolean {
     const crashes = this.#during(begunAt, time).filter(({ kind }) => kind === 'kill' || kind === 'store outage');
-    return crashes.length >= 2 && (this.#isCluster || crashes.some(({ kind }) => kind !== 'kill'));
+    return crashes.length >= 2 && this.#isCluster;
   }
 
   /** Yields the rules that a job has broken. Its run has ended. */
@@ -64,7 +64,7 @@ export class AttemptRules {
   }
 
   *#ofEnd({ process, startedAt, endedAt, outcome }: Attempt, stoppedAt: number): Iterable<string> {
-    const notice = this.#isCluster ? LEASE_PERIOD : 0;
+    const notice = this.#isCluster ? NOTICE_TICKS : 0;
     if (endedAt > this.deadline(this.deadline(stoppedAt) + notice))
       yield 'an attempt continues after its run was stopped';
     if (
@@ -84,7 +84,7 @@ export class AttemptRules {
     const { endedAt, outcome, number, process, startedAt } = job.attempts[index] as Attempt;
     const next = job.attempts[index + 1];
     const faults = this.#during(endedAt, endedAt + this.#slack).filter(({ kind }) => kind !== 'start');
-    if (job.troubles.includes('timeout') && endedAt > this.deadline(startedAt + TIMEOUT + LEASE_PERIOD))
+    if (job.troubles.includes('timeout') && endedAt > this.deadline(startedAt + TIMEOUT + NOTICE_TICKS))
       yield 'an attempt outlasts its timeout';
     // The run cannot wait for an attempt that has not noticed the loss of its shard.
     const isAbandoned =

@@ -4,7 +4,7 @@ import type { Attempt, Job } from './jobs.ts';
 
 const DELAY = 3_000;
 const PROBATION = 30_000;
-/** A run checks its attempts at least this often. */
+/** The manual's bound for the time in which a run notices a crash. */
 export const WATCHDOG = 10_000;
 
 type Certainty = 'certainly' | 'possibly';

@@ -68,6 +68,8 @@ export class Activation implements Sender, Receiver<CallContext> {
   private queue: Fifo<Work> | undefined = undefined;
   /** The number of calls in `arrived` that are known to wait for the `activated` hook. */
   private blockedByHook = 0;
+  /** Set while a blank entity is in memory only for Troupe's own work. Its hooks could bring an erased entity back. */
+  private isDormant = false;
   private awaitsSlice = false;
   private wakeUps: WakeUps | undefined = undefined;
   /** Set while a counted attempt is being saved or is running. `waiting` is the work that waits for the save. */
@@ -189,8 +191,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     if (this.refunds.length > 0) this.refunds = this.refunds.filter((refund) => refund(contents, true));
     this.become('activating');
     const begin = (): void => {
-      this.become('active');
-      for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
+      this.becomeActive();
       // A save deletes the attachments that a crash has left behind, and stores the refunds.
       if (contents.isBusy || this.refunds.length > 0) this.saveLater();
       contents.outbox?.resend();
@@ -198,24 +199,53 @@ export class Activation implements Sender, Receiver<CallContext> {
       // The store's index may have been postponed while the entity could not be activated.
       if (contents.reminders.some(([, , dueAt]) => dueAt < this.now())) this.saveLater();
     };
-    const { activated } = this.type.hooks;
-    if (activated === undefined) begin();
-    else
-      this.write(job(undefined), {
-        kind: 'activated',
-        run: activated,
-        finish: (answer) => {
-          if (this.isClosed) return answer;
-          if (answer[0] === Outcome.Value) begin();
-          else onFailed(answer[1]);
-          return answer;
-        },
-      });
+    this.isDormant = contents.isBlank && contents.inbox?.isEmpty !== false && !this.needsHandler;
+    if (this.isDormant) begin();
+    else this.runHook(begin, onFailed);
     this.run();
+  }
+
+  private get needsHandler(): boolean {
+    return !this.arrived.every((work) => this.contents.needsNoHandler(work));
+  }
+
+  private runHook(onDone: () => void, onFailed: (error: unknown) => void): void {
+    const { activated } = this.type.hooks;
+    if (activated === undefined) return onDone();
+    this.write(job(undefined), {
+      kind: 'activated',
+      run: activated,
+      finish: (answer) => {
+        if (this.isClosed) return answer;
+        if (answer[0] === Outcome.Value) onDone();
+        else onFailed(answer[1]);
+        return answer;
+      },
+    });
+  }
+
+  private becomeActive(): void {
+    this.become('active');
+    for (const work of this.arrived.slice(0, this.blockedByHook)) this.surroundings.deadlocks.unwatch(this, work);
+    this.blockedByHook = 0;
+  }
+
+  /** Runs the postponed hook. If it fails, the waiting calls get its error, and the next call tries again. */
+  private endDormancy(): void {
+    this.isDormant = false;
+    this.become('activating');
+    const onFailed = (err: unknown): void => {
+      this.log.error({ err }, 'an entity could not be activated');
+      this.isDormant = true;
+      this.becomeActive();
+      for (const work of this.arrived.splice(0)) work.answer([Outcome.Error, err]);
+    };
+    this.runHook(() => this.becomeActive(), onFailed);
   }
 
   /** Starts the calls that can run now. */
   run(): void {
+    if (this.isDormant && this.phase === 'active' && this.needsHandler) this.endDormancy();
     if (this.phase === 'activating') return this.watchHook();
     if (this.phase !== 'active' || this.awaitsSlice) return;
     this.drain();
@@ -323,7 +353,7 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Records that the entity has left memory. @returns whether it had become active */
   remove(): boolean {
-    const wasActive = this.phase === 'active' || this.phase === 'closing';
+    const wasActive = !this.isDormant && (this.phase === 'active' || this.phase === 'closing');
     this.become('removed');
     if (wasActive) this.checkState();
     return wasActive;
@@ -409,7 +439,8 @@ export class Activation implements Sender, Receiver<CallContext> {
       ctx.commit();
       contents.classify(state);
       const requestKind = this.requestKind(kind, work, step.digest);
-      if (requestId !== undefined) contents.remember(requestKind, requestId, step.digest, kept as Uint8Array);
+      if (requestId !== undefined)
+        contents.remember(requestKind, requestId, step.digest, kept as Uint8Array, work.origin?.step);
       if (ctx.isErased) contents.requests?.onErased(requestKind, requestId);
       if (requestId !== undefined && !ctx.isErased) contents.onChanged();
       contents.commitTells(gate);
@@ -499,7 +530,7 @@ export class Activation implements Sender, Receiver<CallContext> {
     const reply =
       requestId === undefined
         ? undefined
-        : (this.contents.replyTo(this.requestKind(kind, work, digest), requestId, digest) ??
+        : (this.contents.replyTo(this.requestKind(kind, work, digest), requestId, digest, origin?.step) ??
           orderError(this.contents.requests, origin));
     if (reply === undefined)
       return this.write(work, {

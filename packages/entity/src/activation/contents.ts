@@ -7,10 +7,20 @@ import { Attachments } from '../data/attachments.ts';
 import type { Collection, StoredItems } from '../data/collection.ts';
 import { EventLog, type PendingEvents } from '../data/event-log.ts';
 import { IndexRow } from '../data/index-rows.ts';
-import { decodeRecord, type Extras, encodeRecord, endOf, type Reminder, type Sequence } from '../data/record.ts';
+import { digestOf, digestOfEncoded } from '../data/payload-digest.ts';
+import {
+  decodeRecord,
+  type Extras,
+  encodeRecord,
+  endOf,
+  type Reminder,
+  type Sequence,
+  type StepId,
+} from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
 import { convertState, mustReadVersion, outdatedItems } from '../definition/conversions.ts';
 import { Inbox } from '../delivery/inbox.ts';
+import { senderOf } from '../delivery/marks.ts';
 import { Outbox, RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import { nextDue } from '../delivery/reminders.ts';
@@ -18,7 +28,7 @@ import { Requests } from '../delivery/requests.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
-import { Outcome } from '../routing/protocol.ts';
+import { type Command, Outcome } from '../routing/protocol.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
 import { holdsAttachments } from '../store/legacy/implied-types.ts';
@@ -92,9 +102,9 @@ export class Contents {
     return (this.attached ??= new Attachments(this.activation, this.activation.surroundings.partsOf(this.activation)));
   }
 
-  /** Whether messages are in flight, or attachments are being written or deleted. */
+  /** Whether messages or checks of request ids are in flight, or attachments are being written or deleted. */
   get isBusy(): boolean {
-    return this.outbox?.isSending === true || this.attached?.isChanging === true;
+    return this.outbox?.isSending === true || this.attached?.isChanging === true || this.requests?.isChecking === true;
   }
 
   /** Whether only a sweep has needed the entity, which can therefore leave memory without running its hooks. */
@@ -116,6 +126,21 @@ export class Contents {
     this.savedState = this.state;
     const hasLog = extras?.hasItems === true && this.activation.type.eventLog !== undefined;
     return hasLog || extras?.attachments || this.migration ? this.loadParts(extras ?? {}, hasLog) : undefined;
+  }
+
+  /** Whether a call to a blank entity runs no handler, because it is a wake-up or a repeat. */
+  needsNoHandler({ kind, payload, requestId, origin }: Work): boolean {
+    const { requests, inbox, activation } = this;
+    const isRepeat = (handler: string, digest: () => number | undefined): boolean => {
+      const request = requestId === undefined ? undefined : requests?.find(handler, requestId);
+      if (request === undefined || request[6]?.[1] !== origin?.step?.[1]) return false;
+      return request[5] === 'by-this-call' || request[4] === digest();
+    };
+    if (kind !== null) return isRepeat(kind, () => digestOf(payload));
+    const command = payload as Command | undefined;
+    if (command?.op === 'deliver') return inbox?.marks?.check(senderOf(command), command) !== undefined;
+    if (command?.op !== 'send') return command === undefined || command.op === 'migrate' || command.op === 'list';
+    return isRepeat(command.kind, () => digestOfEncoded(command.payload, activation.surroundings.refs));
   }
 
   /** Answers a sweep when the state is saved. Under earlier defaults, loading has not done that. */
@@ -218,10 +243,17 @@ export class Contents {
   }
 
   /** Returns the earlier reply if a call is a retry, or an error if it reuses an id. A discarded reply is empty. */
-  replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | Error | undefined {
+  replyTo(kind: string, requestId: string, digest: number | undefined, step?: StepId): Uint8Array | Error | undefined {
     const request = this.requests?.find(kind, requestId);
     if (request === undefined) return undefined;
-    const [, reply, , , earlier, erased] = request;
+    const [, reply, , , earlier, erased, first] = request;
+    if (first !== undefined && first[0] === step?.[0] && first[1] !== step[1]) {
+      // An earlier run had the same id. If its step was undone, the reply describes an effect that no longer exists.
+      if (this.requests?.wasCompensated(first)) return undefined;
+      const text =
+        "a step reused the requestId of an earlier run with the same id; pass the step's uniqueKey to apply the call in each run";
+      this.activation.log.warn({ kind, requestId }, text);
+    }
     if (erased === undefined && earlier !== undefined && earlier !== digest)
       return this.onReuse(kind, requestId) ?? reply;
     // While there is nothing new to erase, the erasing call is a retry even with another timestamp in its payload.
@@ -233,8 +265,8 @@ export class Contents {
     return undefined;
   }
 
-  remember(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
-    (this.requests ??= new Requests(this.activation, NONE)).add(kind, id, digest, reply);
+  remember(kind: string, id: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void {
+    (this.requests ??= new Requests(this.activation, NONE)).add(kind, id, digest, reply, step);
     this.onActivity();
   }
 
@@ -253,14 +285,16 @@ export class Contents {
 
   /** Lets the record of a blank entity be deleted after its retention, once no sender can repeat a message. */
   async expire(): Promise<void> {
-    const { activation, inbox } = this;
+    const { activation, inbox, requests } = this;
     if (!this.isBlank || this.expiresAt === 0 || this.expiresAt > activation.now()) return;
+    if (requests !== undefined && (requests.archive?.size || requests.keptUntil > activation.now()))
+      return void (this.expiresAt = Math.max(requests.keptUntil, activation.now() + RECOVERY_DELAY));
     this.expiresAt = activation.now() + RETENTION;
     this.isExpiring = true;
     await inbox?.marks?.prune((senders) => activation.surroundings.findDone(senders, activation.id), 0);
+    if (await requests?.hasRepeatable()) return;
     if (activation.isClosed || !this.isBlank || !this.isExpiring || inbox?.marks?.size) return;
     if (inbox !== undefined) inbox.marks = undefined;
-    this.requests?.archive?.trim(Number.POSITIVE_INFINITY);
     this.requests = undefined;
     activation.save();
   }
@@ -340,10 +374,9 @@ export class Contents {
 
   /** Returns when the entity must be woken to delete attachments. */
   private writeAttachmentsTo(extras: Extras, now: number): number {
-    const archive = this.requests?.archive;
-    archive?.writeTo(extras);
+    this.requests?.archive?.writeTo(extras);
     this.attached?.writeTo(extras);
-    return this.attached?.isChanging ? now + RECOVERY_DELAY : (archive?.expiresAt ?? Number.POSITIVE_INFINITY);
+    return this.attached?.isChanging ? now + RECOVERY_DELAY : (this.requests?.dueAt(now) ?? Number.POSITIVE_INFINITY);
   }
 
   private onReuse(kind: string, requestId: string): Error | undefined {

@@ -1,9 +1,11 @@
 /** What the handlers of a service on entities can do beyond the public `ctx`. */
 
 import type { EntityAddress } from '@troupe/actors/host';
+import type { StepId } from '../data/record.ts';
 import type { BackgroundContext, EntityContext } from '../definition/context.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
+import { StepCalls } from '../delivery/step-calls.ts';
 import { post } from '../delivery/tells.ts';
 import { entityError } from '../errors.ts';
 import { nameIn, namespaceOf } from '../namespaces.ts';
@@ -18,6 +20,19 @@ export const activationOf = (ctx: BackgroundContext): object => gateOf(ctx).acti
 
 /** Returns the epoch of an entity's shard. While it stays the same, only this node changes the entity and no save has failed. */
 export const epochOf = (ctx: BackgroundContext): number => gateOf(ctx).activation.epoch;
+
+/** Returns the wall-clock time since which this thread has served an entity's shard, also across failed saves. */
+export function servedSince(ctx: BackgroundContext): number {
+  const { surroundings, shard } = gateOf(ctx).activation;
+  return Math.floor(surroundings.servedSince(shard));
+}
+
+/** Whether a handler runs for a reliable message, so that no caller would get its error. */
+export const handlesMessage = (ctx: EntityContext): boolean => gateOf(ctx).isMessage;
+
+/** Makes background work the attempt of a workflow's step. Its entity must answer `mayRepeat(step)`. */
+export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: () => string): StepCalls =>
+  (gateOf(ctx).step = new StepCalls(gateOf(ctx), step, attempt));
 
 /** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */
 export function serviceOf(ctx: BackgroundContext): {

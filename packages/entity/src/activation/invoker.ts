@@ -57,6 +57,7 @@ export class Invoker {
   invoke(invocation: Invocation): void {
     const { gate, kind, run } = invocation;
     gate.handler = gate.activation.type.handlers.get(kind);
+    gate.isMessage = invocation.isMessage;
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     this.slice.beginCall(gate.activation.type.timeout);

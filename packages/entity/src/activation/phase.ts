@@ -5,7 +5,7 @@ import { assert } from '@troupe/protocol';
 /**
  * - `loading`: the record is being read. Calls wait.
  * - `activating`: the `activated` hook is running. Calls wait.
- * - `active`: handlers run.
+ * - `active`: handlers run. A blank entity postpones its hook until a call needs a handler, and is then `activating` again.
  * - `closing`: no further handler starts, and the changes of earlier ones are saved.
  * - `aborting`: the same for an entity that never became active. Its `passivated` hook does not run.
  * - `removed`: the entity has left memory, and saves nothing.
@@ -15,7 +15,7 @@ export type Phase = 'loading' | 'activating' | 'active' | 'closing' | 'aborting'
 const SUCCESSORS: Readonly<Record<Phase, readonly Phase[]>> = {
   loading: ['activating', 'aborting', 'removed'],
   activating: ['active', 'aborting', 'removed'],
-  active: ['closing', 'removed'],
+  active: ['activating', 'closing', 'removed'],
   closing: ['removed'],
   aborting: ['removed'],
   removed: [],

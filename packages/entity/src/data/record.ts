@@ -27,7 +27,7 @@ export type Reminder = readonly [
 
 /**
  * A call that was applied. The reply is empty if it has been discarded. Release 0.1 stored only the id and the reply.
- * Release 0.2 stores no digest of the payload, and keeps the last two fields without reading them.
+ * Release 0.2 stores no digest of the payload, and keeps the later fields without reading them.
  */
 export type Request = readonly [
   id: string,
@@ -35,8 +35,12 @@ export type Request = readonly [
   kind?: string | undefined,
   at?: number | undefined,
   digest?: number | undefined,
-  erased?: 'by-this-call' | 'later',
+  erased?: 'by-this-call' | 'later' | undefined,
+  step?: StepId,
 ];
+
+/** The workflow step that made a call. `entity` is the `type/key` of its run, and `run` distinguishes runs with that key. */
+export type StepId = readonly [entity: string, run: string, name: string, kind: 'step' | 'compensation'];
 
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
 export type Sequence = readonly [epoch: number, serial: number];

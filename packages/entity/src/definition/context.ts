@@ -32,6 +32,7 @@ export interface BackgroundContext extends EntityOwner {
   /**
    * Sends one message to an entity without waiting. Between durable entities, a handler's tell is saved with its changes,
    * and applied exactly once and in order. A tell from a stream or from background work is sent immediately, and is not saved.
+   * The tell of a workflow's step is sent immediately too, and is saved before the step's result.
    *
    * @throws TROUPE_VALUE_REFUSED, or TROUPE_ENTITY_TOO_LARGE beyond 4 MiB, or a million tells or 256 MiB from one handler
    * @throws TROUPE_ENTITY_TELL_INVALID if the handler has returned, or the result of this call is kept for other messages

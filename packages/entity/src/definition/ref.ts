@@ -25,6 +25,7 @@ export interface EntityAskOptions {
   /**
    * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
    * without running it. It keeps each id for ten minutes, and its last 64 ids without a time limit.
+   * The id of a workflow's step stays for as long as that step can run again.
    * With another payload, the call rejects with TROUPE_ENTITY_REQUEST_ID_CONFLICT.
    * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
@@ -214,11 +215,13 @@ function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
   return `${requestId.slice(0, 32).toWellFormed()}#${hash('sha256', requestId, 'base64url')}`;
 }
 
-/** Adds what the entity must know about a request id: the call that it follows, or that it is a compensation's. */
-function withOrigin(kernel: BareKernel, options: EntityAskOptions | undefined, request: Request): Request {
-  const after = (options as { readonly [AFTER]?: Predecessor } | undefined)?.[AFTER];
+/** Adds what the entity must know about a request id: its step, the call that it follows, or that it is a compensation's. */
+function withOrigin({ kernel, owner }: EntityAddress, options: EntityAskOptions | undefined, plain: Request): Request {
+  if (options?.requestId === undefined) return plain;
+  const request = callerGate(options.signal, owner)?.step?.identify(plain) ?? plain;
+  const after = (options as { readonly [AFTER]?: Predecessor })[AFTER];
   if (after !== undefined) return { ...request, origin: originAfter(request.origin, after) };
-  if (options?.requestId === undefined || !isCompensationKey(kernel, options.requestId)) return request;
+  if (!isCompensationKey(kernel, options.requestId)) return request;
   return { ...request, origin: { chain: undefined, context: undefined, ...request.origin, isCompensation: true } };
 }
 
@@ -232,7 +235,7 @@ async function ask(
   const timeout = timeoutOf(target.kernel, options, target.owner);
   const waiter = gate?.isHolding ? gate : undefined;
   const request = withOrigin(
-    target.kernel,
+    target,
     options,
     requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain),
   );
@@ -260,7 +263,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
-  await router.call(withOrigin(kernel, options, request), options?.signal);
+  await router.call(withOrigin(target, options, request), options?.signal);
 }
 
 function stream(

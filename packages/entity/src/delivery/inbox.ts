@@ -161,7 +161,10 @@ export class Inbox {
     const digest = work.requestId === undefined ? undefined : digestOfEncoded(payload, activation.surroundings.refs);
     const requestKind = contents.requestKind(kind, work, digest);
     const answer = (receipt: Receipt): void => activation.output(work, [Outcome.Value, receipt]);
-    const earlier = work.requestId === undefined ? undefined : contents.replyTo(requestKind, work.requestId, digest);
+    const earlier =
+      work.requestId === undefined
+        ? undefined
+        : contents.replyTo(requestKind, work.requestId, digest, work.origin?.step);
     if (earlier instanceof Error) return activation.output(work, [Outcome.Error, earlier]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
@@ -181,7 +184,7 @@ export class Inbox {
       const text = `Cannot send '${kind}' to ${nameOf(type.name, key)}: its inbox is full. Try again later.`;
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
     } else if (work.requestId !== undefined)
-      contents.remember(requestKind, work.requestId, digest, encodeReply(undefined));
+      contents.remember(requestKind, work.requestId, digest, encodeReply(undefined), work.origin?.step);
     const row: InboxRow = [message.op === 'deliver' ? message.from : '', kind, 0, 0, payload, context];
     if (message.op === 'deliver' && message.isRepeated) this.suspects.add(row);
     this.messages.push(row);

@@ -76,6 +76,7 @@ function send(pending: PendingTell, kind: string, payload: unknown): void {
   if (gate.handler !== undefined && !gate.isHolding)
     throw invalid(gate, kind, 'its handler has already returned. Await the work, or start it with ctx.background.');
   if (!(target instanceof EntityAddress)) return tellActor(gate, target, kind, payload);
+  if (gate.step?.tell(target, kind, payload)) return;
   if (!usesOutbox(gate, target)) return tellUnsaved(gate, target, kind, payload);
   const problem = post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes);
   if (problem !== undefined) throw problem;

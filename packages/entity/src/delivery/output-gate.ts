@@ -6,6 +6,7 @@ import type { EntityId } from '../store/entity-store.ts';
 import { ambientGate, isWorkingActor } from './legacy/actor-calls.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
+import type { StepCalls } from './step-calls.ts';
 
 /** The most handlers in the chain that an ask carries. */
 const CHAIN_MAX = 64;
@@ -28,6 +29,10 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   needsAttachment = false;
   /** The asks to entities that the handler is waiting for. */
   asks: Set<EntityId> | undefined = undefined;
+  /** Whether the handler runs for a reliable message, which no caller waits for. */
+  isMessage = false;
+  /** Set if the code is the step of a workflow. */
+  step: StepCalls | undefined = undefined;
   private readonly callers: readonly string[] | undefined;
   private name: string | undefined = undefined;
   private hasWarned = false;

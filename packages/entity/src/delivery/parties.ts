@@ -3,7 +3,7 @@
 import type { ActorLogger, BareKernel } from '@troupe/actors/host';
 import type { Attachments } from '../data/attachments.ts';
 import type { Collection } from '../data/collection.ts';
-import type { Reminder } from '../data/record.ts';
+import type { Reminder, StepId } from '../data/record.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { Need } from '../routing/placement.ts';
 import type { Answer } from '../routing/protocol.ts';
@@ -35,7 +35,9 @@ export interface Sender extends Party {
   readonly surroundings: {
     readonly kind: string;
     readonly lacksStoreId: boolean;
+    readonly mayRejectTypes?: boolean;
     nextSerial(): number;
+    servedSince(shard: number): number;
     storeIdOf(type: string): string;
   };
   readonly contents: {
@@ -61,8 +63,8 @@ export interface Receiver<Context = unknown> extends Party {
   readonly contents: {
     readonly isBlank: boolean;
     requestKind(kind: string, work: Work, digest: number | undefined): string;
-    replyTo(kind: string, requestId: string, digest: number | undefined): Uint8Array | Error | undefined;
-    remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array): void;
+    replyTo(kind: string, requestId: string, digest: number | undefined, step?: StepId): Uint8Array | Error | undefined;
+    remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void;
     onActivity(): void;
   };
   optionalCollection(): Collection | undefined;

@@ -68,7 +68,7 @@ it('skips that time under the earlier defaults, with a warning', () => {
   expect(warn).toHaveBeenCalledOnce();
 });
 
-it('repeats a listed time under the earlier defaults, and warns only then', () => {
+it('repeats a listed time under the earlier defaults, and warns only then (cronListsFireOnce)', () => {
   const warn = vi.fn();
   const hoursAfter = (date: string) => {
     const start = Date.parse(date);

@@ -24,6 +24,12 @@ export const DISCARDED: Uint8Array = new Uint8Array(0);
 
 export const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}:${kind}${id}`;
 
+/** Returns a request as it is kept after an erase. One without a digest cannot be told from a new call. */
+export function afterErase(row: Request, erased: Request[5] = 'later'): Request {
+  const [id, reply, kind, at, digest, , ...rest] = row;
+  return digest === undefined ? row : [id, reply, kind, at, digest, erased, ...rest];
+}
+
 interface Page {
   /** Undefined until the page is durable. */
   attachment: string | undefined;
@@ -35,6 +41,8 @@ interface Page {
   /** The decoded rows, because retries come in bursts. */
   decoded: WeakRef<ReadonlyMap<string, Request>> | undefined;
   readonly expiresAt: number;
+  /** Whether it has ids of steps, which must be checked before it expires. */
+  hasSteps: boolean;
   /** Whether the entity has been erased since the page was written. */
   isErased: boolean;
 }
@@ -53,7 +61,7 @@ export class RequestArchive {
 
   /** When the last page can be deleted. */
   get expiresAt(): number {
-    return this.pages[0]?.expiresAt ?? Number.POSITIVE_INFINITY;
+    return this.pages.length === 0 ? Infinity : Math.max(...this.pages.map(({ expiresAt }) => expiresAt));
   }
 
   /** The number of ids in all pages. */
@@ -61,9 +69,8 @@ export class RequestArchive {
     return this.pages.reduce((sum, { hashes }) => sum + hashes.length, 0);
   }
 
-  async load(rows: NonNullable<Extras['archive']>, now: number): Promise<void> {
-    for (const [attachment, expiresAt, isErased] of rows.toReversed()) {
-      if (expiresAt <= now) continue;
+  async load(rows: NonNullable<Extras['archive']>): Promise<void> {
+    for (const [attachment, , isErased] of rows.toReversed()) {
       for await (const bytes of this.attachments?.read(attachment) ?? [])
         Object.assign(this.addPage(unpack(bytes) as Request[], bytes), { attachment, isErased });
     }
@@ -131,10 +138,20 @@ export class RequestArchive {
       const { hashes, isErased } = page;
       if (!includes(hashes, hash)) continue;
       const row = rowsOf(page).get(keyOf(kind, id));
-      if (row !== undefined)
-        return isErased && row[4] !== undefined ? [id, row[1], kind, row[3], row[4], 'later'] : row;
+      if (row !== undefined) return isErased ? afterErase(row) : row;
     }
     return undefined;
+  }
+
+  some(matches: (row: Request) => boolean): boolean {
+    return this.pages.some((page) => rowsOf(page).values().some(matches));
+  }
+
+  /** Returns the oldest page if only its steps keep it from expiring. `release` lets `trim` drop it. */
+  overdue(now: number): { readonly rows: readonly Request[]; release(): void } | undefined {
+    const page = this.pages.at(-1);
+    if (!page?.hasSteps || page.expiresAt > now) return undefined;
+    return { rows: [...rowsOf(page).values()], release: () => void (page.hasSteps = false) };
   }
 
   onErased(): void {
@@ -145,8 +162,9 @@ export class RequestArchive {
   trim(now: number): boolean {
     let isEarly = false;
     for (let page = this.pages.at(-1); page?.attachment !== undefined; page = this.pages.at(-1)) {
-      if (page.expiresAt > now && this.bytes - this.replyBytes <= BYTES_MAX.ids && this.bytes <= BYTES_MAX.all) break;
-      isEarly ||= page.expiresAt > now;
+      const isNeeded = page.expiresAt > now || page.hasSteps;
+      if (isNeeded && this.bytes - this.replyBytes <= BYTES_MAX.ids && this.bytes <= BYTES_MAX.all) break;
+      isEarly ||= isNeeded;
       this.remove(page);
     }
     return isEarly;
@@ -183,6 +201,7 @@ export class RequestArchive {
       replyBytes,
       decoded: undefined,
       expiresAt,
+      hasSteps: requests.some((row) => row[6] !== undefined),
       isErased: false,
     };
     this.pages.unshift(page);

@@ -4,6 +4,9 @@
  * An id is kept for ten minutes, however many follow it. The newest ids are in the record, and older ones move to the
  * archive. An id leaves the record only when its page of the archive is durable.
  *
+ * Interrupted work is repeated after a restart, so no id expires in the first ten minutes in which a node serves the
+ * shard. The id of a workflow's step is renewed until its run confirms that the step cannot run again.
+ *
  * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry. Under
  * `erasesReplies`, it also discards their replies.
  */
@@ -11,12 +14,14 @@
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { PackedRows } from '../data/packed-rows.ts';
-import type { Extras, Request } from '../data/record.ts';
+import type { Extras, Request, StepId } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { isEnforced } from '../safeguards.ts';
+import { RECOVERY_DELAY } from './outbox.ts';
 import type { Sender } from './parties.ts';
-import { DISCARDED, keyOf, REPLY_BYTES_MAX, RETENTION, RequestArchive } from './request-archive.ts';
+import { afterErase, DISCARDED, keyOf, REPLY_BYTES_MAX, RETENTION, RequestArchive } from './request-archive.ts';
+import { findRepeatable } from './step-calls.ts';
 
 /**
  * The last `always` ids never expire. The last `inRecord` are never archived, and every save writes them. Others move
@@ -30,6 +35,8 @@ const KEPT = {
 } as const;
 /** The record keeps this many ids if the store cannot hold the archive. */
 const WITHOUT_ATTACHMENTS = 8_192;
+/** A store that has not declared `acceptsAnyType` gets its first attachment after 1,536 ids, as in release 0.3. */
+const IF_UNDECLARED = 1_472;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
 
@@ -39,9 +46,11 @@ export class Requests {
   /** The number of ids that have been added since `rows` was called. */
   unsaved = 0;
   archive: RequestArchive | undefined = undefined;
+  /** Whether runs are being asked about expired ids. */
+  isChecking = false;
   private readonly activation: Sender;
   /** The ids in the record, oldest first. */
-  private readonly recent = new Map<string, Request>();
+  private recent = new Map<string, Request>();
   private isArchiving = false;
   private hasWarned = false;
   private saves = 0;
@@ -59,8 +68,32 @@ export class Requests {
     return this.unsaved >= KEPT.max.value / 2 || (this.isArchiving && this.recent.size >= KEPT.max.value);
   }
 
+  /** The time before which no id expires. */
+  get keptUntil(): number {
+    const { surroundings, shard } = this.activation;
+    return Math.floor(surroundings.servedSince(shard)) + RETENTION;
+  }
+
+  /** Returns when the entity must be woken to delete its archive. */
+  dueAt(now: number): number {
+    if (this.archive === undefined) return Infinity;
+    return Math.max(this.archive.expiresAt, this.keptUntil, this.isChecking ? now + RECOVERY_DELAY : 0);
+  }
+
+  /** Resolves with whether a step can still repeat a call. */
+  async hasRepeatable(): Promise<boolean> {
+    return (await findRepeatable(this.activation.kernel, [...this.recent.values()])).size > 0;
+  }
+
+  /** Whether the compensation of a step has called this entity. */
+  wasCompensated([entity, run, name]: StepId): boolean {
+    const isUndo = ({ 6: step }: Request): boolean =>
+      step?.[3] === 'compensation' && step[0] === entity && step[1] === run && step[2] === name;
+    return this.recent.values().some(isUndo) || this.archive?.some(isUndo) === true;
+  }
+
   loadArchive(pages: NonNullable<Extras['archive']>): Promise<void> {
-    return this.openArchive().load(pages, this.activation.now());
+    return this.openArchive().load(pages);
   }
 
   /** Returns the call that has been applied with this id. */
@@ -70,12 +103,13 @@ export class Requests {
     return recent === undefined && row?.[5] !== undefined ? this.withoutReply(row) : row;
   }
 
-  add(kind: string, id: string, digest: number | undefined, reply: Uint8Array): void {
+  add(kind: string, id: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void {
     const key = keyOf(kind, id);
     const now = this.activation.now();
     // An id that is used again after an erase becomes the newest.
     this.recent.delete(key);
-    this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
+    if (step !== undefined) this.recent.set(key, [id, reply, kind, now, digest, undefined, step]);
+    else this.recent.set(key, digest === undefined ? [id, reply, kind, now] : [id, reply, kind, now, digest]);
     this.replyBytes += reply.length;
     // Without a store, no save trims the ids.
     if (++this.unsaved < Math.min(KEPT.always, KEPT.max.value / 2) || this.activation.type.durable) return;
@@ -97,28 +131,57 @@ export class Requests {
     if (this.archive !== undefined && this.erasesReplies) this.unarchive(this.archive);
     this.archive?.onErased();
     for (const [key, row] of recent) {
-      const [id, reply, kind, at, digest] = row;
-      const erased = key === eraser ? 'by-this-call' : 'later';
-      if (kind === undefined) recent.delete(key);
-      else recent.set(key, this.withoutReply(digest === undefined ? row : [id, reply, kind, at, digest, erased]));
+      if (row[2] === undefined) recent.delete(key);
+      else recent.set(key, this.withoutReply(afterErase(row, key === eraser ? 'by-this-call' : 'later')));
     }
   }
 
   /** Forgets old ids and replies, and returns those for the record, oldest first. */
   rows(now: number): readonly Request[] {
+    this.expire(now < this.keptUntil ? -Infinity : now);
+    this.unsaved = 0;
+    if (this.replyBytes > REPLY_BYTES_MAX) this.discardReplies();
+    return [...this.recent.values()];
+  }
+
+  private expire(now: number): void {
     const { recent } = this;
-    for (const [key, [, , , at = 0]] of recent) {
-      if (recent.size <= KEPT.always || now - at < RETENTION) break;
-      recent.delete(key);
+    const ofSteps: Request[] = [];
+    for (const [key, row] of recent) {
+      if (recent.size - ofSteps.length <= KEPT.always || now - (row[3] ?? 0) < RETENTION) break;
+      if (row[6] === undefined) recent.delete(key);
+      else ofSteps.push(row);
     }
     if (this.archive?.trim(now) && !this.hasWarned) {
       this.hasWarned = true;
       const text = 'an entity has too many request ids to keep each for ten minutes; spread its calls over more keys';
       this.activation.log.warn({}, text);
     }
-    this.unsaved = 0;
-    if (this.replyBytes > REPLY_BYTES_MAX) this.discardReplies();
-    return [...recent.values()];
+    if (this.isChecking || this.isArchiving || this.activation.isClosed) return;
+    const page = this.archive?.overdue(now);
+    if (page !== undefined || ofSteps.length > 0) void this.renew(page?.rows ?? ofSteps, page?.release);
+  }
+
+  /** Keeps the expired ids whose steps can run again, as the oldest of the record, and forgets the others. */
+  private async renew(expired: readonly Request[], releasePage: (() => void) | undefined): Promise<void> {
+    const { activation } = this;
+    this.isChecking = true;
+    const repeatable = await findRepeatable(activation.kernel, expired);
+    this.isChecking = false;
+    if (activation.isClosed) return;
+    const renewed: [string, Request][] = [];
+    for (const row of expired) {
+      const [id, , kind, at] = row;
+      const current = this.find(kind as string, id);
+      // The id may have been used again in the meantime.
+      if (current === undefined || current[3] !== at) continue;
+      this.recent.delete(keyOf(kind, id));
+      if (repeatable.has(row)) renewed.push([keyOf(kind, id), current.with(3, activation.now()) as unknown as Request]);
+    }
+    this.recent = new Map([...renewed, ...this.recent]);
+    this.replyBytes = Number.POSITIVE_INFINITY;
+    releasePage?.();
+    if (this.archive !== undefined) activation.saveLater();
   }
 
   /** Returns the encoding of the result of `rows`, unless the entity has been saved too rarely to keep one. */
@@ -145,8 +208,9 @@ export class Requests {
     if (this.isArchiving || count < KEPT.page.value || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
     const onDurable = (isKept: boolean): void => {
-      // An id with another digest has been used again after an erase.
-      for (const [key, row] of oldest) if (isKept && recent.get(key)?.[4] === row[4]) recent.delete(key);
+      // An id with another time, digest or step has been renewed or used again.
+      for (const [key, row] of oldest)
+        if (isKept && [3, 4, 6].every((field) => this.recent.get(key)?.[field] === row[field])) this.recent.delete(key);
       this.isArchiving = false;
       activation.saveLater();
       activation.resume();
@@ -187,8 +251,9 @@ export class Requests {
   }
 
   private get inRecord(): number {
-    const { type, contents } = this.activation;
-    return type.durable && !contents.canAttach ? WITHOUT_ATTACHMENTS : KEPT.inRecord.value;
+    const { type, contents, surroundings } = this.activation;
+    if (type.durable && !contents.canAttach) return WITHOUT_ATTACHMENTS;
+    return type.durable && surroundings.mayRejectTypes ? IF_UNDECLARED : KEPT.inRecord.value;
   }
 
   private openArchive(): RequestArchive {

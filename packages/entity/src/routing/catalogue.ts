@@ -21,7 +21,7 @@ export const keyOf = ({ type, handler, version, marker }: Need): string =>
 export function describeNeed({ type, handler, version, marker }: Need): string {
   if (handler !== undefined) return `the handler '${handler}' of ${type}`;
   if (version !== undefined) return `version ${version} of ${type}`;
-  return marker === undefined ? `the definition ${type}` : `the version marker ${marker} of ${type}`;
+  return marker === undefined ? `the definition ${type}` : `the operation or version marker ${marker} of ${type}`;
 }
 
 export class Placement {

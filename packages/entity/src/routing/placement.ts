@@ -18,7 +18,7 @@ export interface Need {
   readonly handler?: string;
   /** The least version of the definition. */
   readonly version?: number;
-  /** A `flow.version` marker in the history of a run. */
+  /** A `flow.version` marker or an appended operation in the history of a run. */
   readonly marker?: string;
   /** Whether saved work is waiting for it. */
   readonly isSaved?: boolean;

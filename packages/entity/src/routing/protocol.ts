@@ -1,7 +1,7 @@
 /** The messages between callers, the nodes that host entities, and each process's coordinator. */
 
 import type { MessageContext, Ref } from '@troupe/actors';
-import type { Sequence } from '../data/record.ts';
+import type { Sequence, StepId } from '../data/record.ts';
 import type { Namespace, ServiceKind } from '../namespaces.ts';
 import {
   type EntityChange,
@@ -35,6 +35,8 @@ export interface Origin {
   readonly context: MessageContext | undefined;
   /** Set if the request id is the key of a compensation. Release 0.2 ignores it. */
   readonly isCompensation?: true;
+  /** Set if a workflow's step makes a call that has a request id. */
+  readonly step?: StepId;
 }
 
 /** A message from `ref.send`. */
@@ -93,6 +95,7 @@ export function isCall([, type, key, kind, payload, requestId, origin]: Call): b
     key.length <= KEY_LENGTH_MAX &&
     (kind === null ? payload === undefined || isCommand(payload as Command) : typeof kind === 'string') &&
     (requestId === undefined || typeof requestId === 'string') &&
+    (origin?.step === undefined || (areStrings(origin.step) && origin.step.length === 4)) &&
     (origin === undefined || (isContext(origin?.context) && (origin?.chain === undefined || areStrings(origin.chain))))
   );
 }

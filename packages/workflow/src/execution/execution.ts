@@ -54,6 +54,8 @@ export class Execution implements Owner, RejectionOwner {
   progress: Uint8Array | undefined = undefined;
   /** The reason to park the run. The function's later calls never settle. */
   problem: RunError | undefined = undefined;
+  /** The recorded call before which this code returns. A later version has probably appended it. */
+  appended: string | undefined = undefined;
   private readonly workflow: AnyWorkflow;
   private readonly names = new Set<string>();
   private readonly versions = new Map<string, number>();
@@ -97,8 +99,8 @@ export class Execution implements Owner, RejectionOwner {
     return { ...this.decisions, at: time };
   }
 
-  /** Repeats a recorded turn. */
-  async replay(turn: Turn): Promise<void> {
+  /** Repeats a recorded turn, and returns the function's decisions unless the turn was annulled. */
+  async replay(turn: Turn): Promise<Decisions | undefined> {
     const { turns } = this.surroundings;
     const { commands = [], versions = [], at = turn.at, isVoid } = turn.decisions ?? {};
     if (isVoid) return void this.turns++;
@@ -116,6 +118,13 @@ export class Execution implements Owner, RejectionOwner {
       await this.untilBlocked();
     this.finish(turn);
     if (this.end !== undefined) this.mismatch(undefined, this.ending);
+    return this.decisions;
+  }
+
+  /** The warnings about the races of the last turn, each with its operation. */
+  get hazards(): (readonly [text: string, operation: string])[] {
+    const hasActed = this.result !== undefined || this.decisions.commands.length > 0;
+    return this.operations.hazards.find(hasActed).map(([text, { command }]) => [text, describe(command)]);
   }
 
   /** Names a marker that the replayed turns have recorded, and that this code has not passed. */
@@ -126,10 +135,9 @@ export class Execution implements Owner, RejectionOwner {
 
   /** Returns the failure of an operation that an error or one of its causes came from. */
   sourceOf(error: unknown, causes: number = CAUSES_MAX): Outcome | undefined {
-    return (
-      this.failures.get(error) ??
-      (causes > 0 && error instanceof Error ? this.sourceOf(error.cause, causes - 1) : undefined)
-    );
+    if (this.failures.has(error) || causes === 0 || !(error instanceof Error)) return this.failures.get(error);
+    const inner = [error.cause, ...(error instanceof AggregateError ? error.errors : [])];
+    return inner.map((each) => this.sourceOf(each, causes - 1)).find(Boolean);
   }
 
   /**
@@ -222,6 +230,7 @@ export class Execution implements Owner, RejectionOwner {
     assert(this.turn === undefined, 'the function to get one input at a time');
     this.decisions = { commands: [] };
     this.turn = turn;
+    this.operations.hazards.beginTurn();
     this.time = time;
     this.isReplaying = isReplaying;
     this.marks?.begin(isReplaying ? (turn.decisions ?? {}) : this.decisions, isReplaying);
@@ -233,7 +242,10 @@ export class Execution implements Owner, RejectionOwner {
     this.operations.endTurn(this.decisions);
     this.turn = undefined;
     const missing = turn.decisions?.commands[this.decisions.commands.length];
-    if (missing !== undefined) this.mismatch(missing, this.end === undefined ? 'does not call it' : this.ending);
+    if (missing === undefined) return;
+    if (this.problem === undefined && this.result && !('error' in this.result))
+      this.appended = JSON.stringify(missing.name || missing.kind);
+    this.mismatch(missing, this.end === undefined ? 'does not call it' : this.ending);
   }
 
   private get ending(): string {

@@ -24,6 +24,8 @@ export interface Source {
   isPassedOn: boolean;
   /** Changes the number of observers. */
   count(change: 1 | -1): void;
+  /** Called by a combinator. The result is called if it gets the value, unless another operation has won before. */
+  onCombined(): (() => void) | undefined;
   /** Only the rules of earlier releases depend on what a `then` callback returns. */
   onCallbackResult(result: unknown): void;
 }
@@ -157,6 +159,7 @@ export class FlowPromise extends Promise<never> {
     races.set(onFulfilled, members);
     members.push(member);
     this.awaits--;
+    const onPassed = this.source.onCombined();
     const win = (): void => {
       // `new Promise((resolve, reject) => wait.then(resolve, reject))` just after an `await` resembles a combinator.
       if (this.isForwarding && members.includes(member)) this.awaits++;
@@ -165,6 +168,7 @@ export class FlowPromise extends Promise<never> {
     };
     return this.follow(
       (value) => {
+        if (members.includes(member)) onPassed?.();
         win();
         return onFulfilled(value);
       },

@@ -11,6 +11,7 @@ import type { TurnMarks } from '../legacy/turn-marks.ts';
 import { PENDING_MAX } from '../limits.ts';
 import { FlowPromise, type Source } from './flow-promise.ts';
 import { type Arrival, compareArrivals, type Event, type Inbox } from './inbox.ts';
+import { RaceHazards } from './race-hazards.ts';
 
 /** The parts of an operation that are not stored, and come from the current code. */
 export interface Action {
@@ -83,6 +84,10 @@ export class Operation implements Source {
     this.operations.count(this, change);
   }
 
+  onCombined(): (() => void) | undefined {
+    return this.command.kind === 'wait' ? this.operations.hazards.onCombined(this) : undefined;
+  }
+
   onCallbackResult(result: unknown): void {
     if (this.hasEarlierRules && handlesEvent(result)) this.count(1);
   }
@@ -95,6 +100,7 @@ export class Operations {
   readonly open = new Set<Operation>();
   readonly inbox: Inbox;
   readonly owner: Owner;
+  readonly hazards: RaceHazards = new RaceHazards();
   /** The calls of `flow.race` with a member that has ended, and another whose earlier event is yet to be delivered. */
   private readonly postponed = new Set<() => void>();
   /** Those whose state the function has changed in this turn. */
@@ -151,6 +157,7 @@ export class Operations {
       this.owner.marks?.mark();
       for (const each of operations) each.races?.delete(decide);
       for (const each of operations) if (each !== winner) this.lose(each);
+      this.hazards.onDecided(winner, promise);
       resolve(members[operations.indexOf(winner)] as never);
     };
     for (const member of members) {

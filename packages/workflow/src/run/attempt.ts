@@ -1,10 +1,12 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
+import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
 import { Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import {
+  beginStep,
   internalSignalOf,
   isAbandoned,
   isTroupeFailure,
@@ -15,7 +17,6 @@ import {
 import { isTroupeError } from '@troupe/protocol';
 import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal';
 import {
-  Caller,
   containRejections,
   countsOutage,
   isLostCall,
@@ -28,8 +29,8 @@ import { storeError, workflowError } from '../errors.ts';
 import type { StepAttempt } from '../flow.ts';
 import { checkpointKey } from '../items.ts';
 import { BYTES_MAX, encode, encodeThrown } from '../limits.ts';
-import { type AttemptReport, type Pending, type RunState, runRef, typeOf } from '../run-state.ts';
-import { Lease } from './detached.ts';
+import { type AttemptReport, type Pending, type RunState, runRef, stepIdOf, typeOf } from '../run-state.ts';
+import { LEASE, Lease, leasePeriod, outside } from './detached.ts';
 import { WorkflowNode } from './workflow-node.ts';
 
 /** An ask of an attempt ends only with its activation. */
@@ -39,7 +40,7 @@ const OUTAGE_DELAY = { min: 200, max: 30_000 } as const;
 /** The entity that a step calls may end its thread every time, so only this many such failures use no attempt. */
 const LOST_CALLS_MAX = 4;
 /** How often an attempt repeats its report after its shard has moved. The run then treats it as crashed. */
-const REPORT_RETRIES_MAX = 8;
+const REPORT_RETRIES_MAX = (2 * LEASE.length) / LEASE.period;
 /** The delay of attempts that a stopping host does not start, in milliseconds. */
 export const HELD_DELAY = 100;
 
@@ -80,6 +81,7 @@ export class Attempt {
   private saving: Promise<void> | undefined = undefined;
   /** Set while a stop should wait for the attempt. */
   private task: BackgroundContext | undefined = undefined;
+  private calls: ReturnType<typeof beginStep> | undefined = undefined;
   /** Set once its shard has moved. */
   private lease: Lease | undefined = undefined;
 
@@ -147,13 +149,10 @@ export class Attempt {
       stop(error);
       ask.report(this.failure(error, task.random())).catch(() => {});
     };
-    // The calls of the lease must not belong to the handler that detaches the attempt.
-    const outside = (work: () => void): void => Caller.outside(() => kernel.current.as(undefined, work));
-    outside(() => {
+    outside(kernel, () => {
       this.lease = new Lease(kernel, {
-        identity: { index, failures, starts, generation: run.generation },
-        renew: (renewal, options) => new Promise((resolve) => outside(() => resolve(ask.renew(renewal, options)))),
-        checkTimeout: () => outside(checkTimeout),
+        holder: { workflow: run.workflow, id: task.key, index, failures, starts, generation: run.generation },
+        checkTimeout: () => outside(kernel, checkTimeout),
         abandon: stop,
       });
     });
@@ -192,6 +191,7 @@ export class Attempt {
     const id = `${workflow}/${startedAt}/${generation}/${index}/${failures}/${task.key}`;
     const report = node.unsavedResult(id) ?? (await (isHeld ? this.callAsSuspect(task, id) : this.call(task)));
     this.isDone = true;
+    await this.calls?.flush();
     // A step may return early when it is aborted. A later attempt must not take that for its result.
     if (report.error !== undefined || !hasOnlyLostShard(task)) throwIfAborted(task);
     if (report.error === undefined) node.keepResult(id, report);
@@ -232,13 +232,13 @@ export class Attempt {
           await (shared.asking = ask.report(this.report, UNLIMITED).finally(() => (shared.asking = undefined)));
         return;
       } catch (error) {
-        if (this.lease === undefined || retries === REPORT_RETRIES_MAX || !(await this.lease.whenRenewed()))
-          throw error;
+        if (this.lease?.isEnded !== false || retries === REPORT_RETRIES_MAX) throw error;
+        await leasePeriod(this.kernel);
       }
   }
 
   private async call(task: BackgroundContext): Promise<AttemptReport> {
-    const { index, name, kind, hasCheckpoint } = this.pending;
+    const { index, name, kind, failures, hasCheckpoint } = this.pending;
     const onUnhandled = (err: unknown): void =>
       task.log.error({ step: name, err }, 'a step left a rejection unhandled');
     const slice = this.kernel.use(TimeSlice);
@@ -249,6 +249,9 @@ export class Attempt {
       this.startedAt = this.kernel.timers.now();
       throwIfAborted(task);
       const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
+      // An attempt that resumes from a checkpoint sends other messages than the one before it.
+      const attempt = (): string => `${context.uniqueKey}/${failures}/${saved ? hash('sha256', saved) : ''}`;
+      this.calls = beginStep(task, stepIdOf(this.run.workflow, task.key, this.run, this.pending), attempt);
       this.allowance = Math.min(this.plan.policy.timeout, this.plan.heartbeatTimeout ?? Infinity);
       slice.beginCall(this.allowance);
       result = await containRejections({ onUnhandled }, () => this.plan.call(context));

@@ -56,7 +56,7 @@ export function continueAsNew(run: Run, turns: readonly Turn[]): void {
   state.entries = events.length;
   state.bytes = memory.turns.reduce((sum, turn) => sum + bytesOf(turn.input), 0);
   state.applied = 0;
-  state.next = state.backlog = state.retriedTurns = undefined;
+  state.next = state.backlog = state.retriedTurns = state.hasFailedStep = undefined;
   if (next.isNewRun) deleteValue(ctx.items, OUTPUT_KEY);
   run.count(next.isNewRun ? 'started' : 'continued');
   if (!ctx.reminders().some(({ name }) => name === 'sweep')) ctx.remind('sweep', SWEEP_DELAY);

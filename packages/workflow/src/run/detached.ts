@@ -1,19 +1,30 @@
 /**
- * Lets an attempt finish on its node after its shard has moved. The run gives it a lease instead of starting it again. The
- * attempt renews that lease with the new owner, and stops when the run no longer wants it or cannot be reached.
+ * Lets an attempt finish on its node after its shard has moved. The run gives it a lease instead of starting it again, and
+ * the attempt stops when the run no longer wants it or cannot be reached. A step may block its thread, so the main node
+ * renews the lease for as long as that thread is alive.
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import type { Renewal, RunProtocol } from '../run-state.ts';
+import { Caller } from '@troupe/service-kit/internal';
+import { type Renewal, runRef } from '../run-state.ts';
 
 /** In milliseconds. A crash of the attempt's node delays the run by up to `length`, and a cancellation takes `period`. */
 export const LEASE = { length: 10_000, period: 500 } as const;
 /** To save writes, the run extends a lease only when it has less than this left. */
 export const RENEW_BELOW: number = 0.8 * LEASE.length;
 
+interface Holder extends Omit<Renewal, 'isInterrupted'> {
+  readonly workflow: string;
+  readonly id: string;
+}
+
+type LeaseMessage =
+  /** Answered when the lease has ended. */
+  | { readonly op: 'workflow-keep-lease'; readonly holder: Holder }
+  | { readonly op: 'workflow-end-lease'; readonly holder: Holder };
+
 export interface DetachedAttempt {
-  readonly identity: Omit<Renewal, 'isInterrupted'>;
-  renew(renewal: Renewal, options: { readonly timeout: number }): Promise<ReturnType<RunProtocol['renew']>>;
+  readonly holder: Holder;
   /** Ends the attempt if it has exceeded a timeout. */
   checkTimeout(): void;
   /** Aborts the attempt, and blocks its later sends. */
@@ -21,31 +32,23 @@ export interface DetachedAttempt {
 }
 
 export class Lease {
+  isEnded = false;
   private readonly kernel: BareKernel;
   private readonly attempt: DetachedAttempt;
-  private renewedAt: number;
   private timer: Timer | undefined = undefined;
-  private isRenewing = false;
-  private isEnded = false;
-  private waiter: PromiseWithResolvers<boolean> | undefined = undefined;
 
   constructor(kernel: BareKernel, attempt: DetachedAttempt) {
     this.kernel = kernel;
     this.attempt = attempt;
-    this.renewedAt = kernel.timers.now();
     this.arm();
+    void this.callKeeper('workflow-keep-lease').then(() => this.interrupt());
   }
 
   /** Stops renewing. */
   end(): void {
+    if (!this.isEnded) void this.callKeeper('workflow-end-lease');
     this.isEnded = true;
     this.kernel.timers.cancel(this.timer);
-    this.waiter?.resolve(false);
-  }
-
-  /** Resolves with true when a later renewal shows that the run still waits for the attempt, or with false at the end. */
-  async whenRenewed(): Promise<boolean> {
-    return !this.isEnded && (await (this.waiter = Promise.withResolvers()).promise);
   }
 
   /** Abandons the attempt, and lets the run continue without waiting for the lease. Never rejects. */
@@ -53,33 +56,72 @@ export class Lease {
     if (this.isEnded) return;
     this.end();
     this.attempt.abandon();
-    await this.send(true);
+    await renew(this.kernel, this.attempt.holder, true);
   }
 
   private arm(): void {
-    this.timer = this.kernel.timers.after(LEASE.period, () => void this.renew());
+    this.timer = this.kernel.timers.after(LEASE.period, () => {
+      this.arm();
+      this.attempt.checkTimeout();
+    });
   }
 
-  private async renew(): Promise<void> {
-    const now = this.kernel.timers.now();
-    if (now - this.renewedAt >= RENEW_BELOW - LEASE.period) return await this.interrupt();
-    this.arm();
-    this.attempt.checkTimeout();
-    if (this.isRenewing || this.isEnded) return;
-    this.isRenewing = true;
-    const { waiter } = this;
-    const isWanted = await this.send(false);
-    this.isRenewing = false;
-    if (isWanted === true) {
-      this.renewedAt = now;
-      waiter?.resolve(true);
-    } else if (isWanted === false) await this.interrupt();
+  private callKeeper(op: LeaseMessage['op']): Promise<unknown> {
+    const channel = this.kernel.control.channel<LeaseMessage>();
+    return channel.call(0, { op, holder: this.attempt.holder }).catch(() => {});
+  }
+}
+
+/** Renews the leases of a process, on its main node. */
+export class LeaseKeeper {
+  private readonly kernel: BareKernel;
+  /** The node of each holder. */
+  private readonly nodes = new Map<string, number>();
+
+  constructor(kernel: BareKernel) {
+    this.kernel = kernel;
+    kernel.control.register<LeaseMessage>({
+      'workflow-keep-lease': { fields: [], handle: (from, { holder }) => this.keep(from, holder) },
+      'workflow-end-lease': { fields: [], handle: (_from, { holder }) => this.nodes.delete(JSON.stringify(holder)) },
+    });
   }
 
-  private async send(isInterrupted: boolean): Promise<boolean | undefined> {
-    const { attempt } = this;
-    return await attempt
-      .renew({ ...attempt.identity, isInterrupted }, { timeout: LEASE.length / 2 })
-      .catch(() => undefined);
+  onNodeDown(down: number): void {
+    for (const [key, node] of this.nodes) if (node === down) this.nodes.delete(key);
   }
+
+  private async keep(node: number, holder: Holder): Promise<void> {
+    const { kernel, nodes } = this;
+    const key = JSON.stringify(holder);
+    nodes.set(key, node);
+    for (let renewedAt = kernel.timers.now(); ; ) {
+      await leasePeriod(kernel);
+      const now = kernel.timers.now();
+      const timeLeft = renewedAt + RENEW_BELOW - 2 * LEASE.period - now;
+      const isWanted = nodes.has(key) && timeLeft > 0 && (await renew(kernel, holder, false, timeLeft));
+      if (isWanted === false) return void nodes.delete(key);
+      if (isWanted) renewedAt = now;
+    }
+  }
+}
+
+export const leasePeriod = ({ timers }: BareKernel): Promise<void> =>
+  new Promise((resolve) => void timers.after(LEASE.period, resolve));
+
+/** Runs `work` on behalf of no handler or step, whose end would block its calls. */
+export const outside = (kernel: BareKernel, work: () => void): void =>
+  Caller.outside(() => kernel.current.as(undefined, work));
+
+/** Resolves with whether the attempt may continue, or with undefined if the run does not answer. */
+function renew(
+  kernel: BareKernel,
+  { workflow, id, ...attempt }: Holder,
+  isInterrupted: boolean,
+  timeLeft = Infinity,
+): Promise<boolean | undefined> {
+  const { ask } = runRef(kernel, workflow, id);
+  const timeout = Math.min(LEASE.length / 2, Math.ceil(timeLeft));
+  return new Promise((resolve) =>
+    outside(kernel, () => resolve(ask.renew({ ...attempt, isInterrupted }, { timeout }).catch(() => undefined))),
+  );
 }

@@ -4,13 +4,14 @@ import { isDeepStrictEqual } from 'node:util';
 import { Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
+import { handlesMessage } from '@troupe/entity/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
 import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
 import { rulesForNewRun } from '../run-rules.ts';
-import { hasOutcome, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
+import { hasOutcome, mayRepeat, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
 import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot } from '../slots.ts';
@@ -69,7 +70,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
     version: 3,
     migrate: (state) => state as RunState,
     idle: IDLE,
-    readOnly: ['get', 'items', 'output'],
+    readOnly: ['get', 'items', 'output', 'mayRepeat'],
     hooks: {
       versionOf: ({ version = 1 }) => version,
       indexOf: ({ indexed }) => indexed,
@@ -91,9 +92,9 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       begin: (state, message: Payload<'begin'>, ctx: Context) =>
         state.turns > 0 ? beginAgain(name, state, message, ctx) : change(state, ctx, (run) => begin(run, message)),
       event(state, { name: event, value, input }: Payload<'event'>, ctx: Context) {
-        if (state.turns === 0 && input === undefined) throw notFound(name, ctx.key);
+        if (state.turns === 0 && input === undefined) return reject(ctx, notFound(name, ctx.key));
         if (state.next === undefined && (state.endedAt !== undefined || state.ending !== undefined))
-          throw finished(state, ctx, `send '${event}' to`);
+          return reject(ctx, finished(state, ctx, `send '${event}' to`));
         return change(state, ctx, (run) => {
           const turn = {
             type: 'event',
@@ -161,16 +162,17 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       },
       wake: (state, _none: undefined, ctx: Context) => (state.turns === 0 ? undefined : change(state, ctx)),
       sweep,
+      mayRepeat,
       expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
       delete(state, done: Parent | undefined, ctx: Context) {
-        if (state.turns === 0) return false;
-        if (!hasEnded(state)) {
+        if (state.turns > 0 && !hasEnded(state)) {
           const message = `Cannot delete ${nameOf(name, ctx.key)}: it has not ended. Cancel or terminate it first.`;
           throw workflowError('TROUPE_WORKFLOW_NOT_FINISHED', message, { workflow: name, id: ctx.key });
         }
         if (awaitsFetch(state) && !isDeepStrictEqual(done, state.parent)) return state.parent;
+        // Earlier releases set aside the events for a run that did not exist.
         ctx.erase();
-        return true;
+        return state.turns > 0;
       },
       applyRetention(state, _none: undefined, ctx: Context) {
         const dueAt = hasEnded(state) ? (state.endedAt as number) + retentionOf(definition, state) : Infinity;
@@ -203,6 +205,12 @@ const hasEnded = ({ endedAt, next }: RunState): boolean => endedAt !== undefined
 
 const decoderOf = (ctx: Context) => (bytes: Uint8Array) => decodeOn(kernelOf(ctx), 'workflow', bytes);
 
+/** Fails a call. A stored message is dropped instead, because no call could list or delete it if it were set aside. */
+function reject(ctx: Context, err: Error): void {
+  if (!handlesMessage(ctx)) throw err;
+  ctx.log.warn({ err }, 'a message to a run was dropped');
+}
+
 function answer(ctx: Context, parent: Parent, outcome: Omit<Payload<'childEnded'>, 'parent'>): void {
   tellReliably(ctx, runRef(kernelOf(ctx), parent.workflow, parent.id), 'childEnded', { parent, ...outcome });
 }
@@ -233,6 +241,7 @@ async function beginAgain(
     return answer(ctx, parent, {
       error: storeError(idConflict(workflow, ctx.key, 'was started by another call, and its retention has not ended')),
     });
+  if (handlesMessage(ctx)) return reject(ctx, idConflict(workflow, ctx.key, 'already exists'));
   const range = (prefix: string, after?: string) => ctx.items.range({ prefix, after });
   await mustHaveInput({ workflow, id: ctx.key, input }, { state, range }, decoderOf(ctx));
 }

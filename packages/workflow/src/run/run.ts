@@ -12,6 +12,7 @@ import { codeWaitsOf } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { restoreError, storeError, workflowError } from '../errors.ts';
+import type { Execution } from '../execution/execution.ts';
 import { isTimed } from '../execution/operations.ts';
 import { bytesOf, type Input, type Outcome, type RunError, type Turn } from '../history.ts';
 import { putValue, readTurns, sizeOfTurn, turnKey, turnRange } from '../items.ts';
@@ -134,7 +135,7 @@ export class Run {
     const { execution } = this.memory;
     this.memory.execution = this.memory.undoable = undefined;
     if (this.state.parked !== undefined || this.awaitsCode) return;
-    if (execution?.problem !== undefined && this.waitForMarker(execution.unknownMarker)) return;
+    if (execution?.problem !== undefined && this.waitForCode(execution)) return;
     this.state.parked = error;
     this.count('parked');
     this.ctx.log.error(
@@ -143,9 +144,13 @@ export class Run {
     );
   }
 
-  /** Code that lacks a version marker of the history is too old, and not wrong. Returns whether the run waits for another host. */
-  private waitForMarker(marker: string | undefined): boolean {
+  /**
+   * Code that lacks a version marker of the history is too old, and not wrong. In a cluster, where versions overlap, so is
+   * code that ends before the history does. Returns whether the run waits for another host.
+   */
+  private waitForCode({ unknownMarker, appended }: Execution): boolean {
     const waits = codeWaitsOf(this.ctx);
+    const marker = unknownMarker ?? (waits.isInCluster ? appended : undefined);
     if (marker === undefined || !(waits.isInCluster || this.kernel.use(Defaults).get('waitsForCode'))) return false;
     const waited = this.now - (this.state.awaitsCodeSince ??= this.now);
     this.continueIn(waits.postpone({ type: typeOf(this.definition.name), marker }, waited));

@@ -1,7 +1,7 @@
 /** Starts, watches and ends the attempts of one run's steps and compensations, within one of its handlers. */
 
 import { abandonBackground } from '@troupe/entity/extension';
-import { detachBackground, lastingWorkOf } from '@troupe/entity/internal';
+import { detachBackground, epochOf, lastingWorkOf, servedSince } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import { afterCrash, FIRST_PROGRESS, isSuspect, RECOVERY_TIMING, threshold } from '@troupe/protocol/internal';
 import { storeError, workflowError } from '../errors.ts';
@@ -53,13 +53,16 @@ export function checkAttempts(run: Run): void {
 
 function onCrash(run: Run, pending: Pending): void {
   if (pending.leasedUntil !== undefined && isCancelled(run.state, pending)) return giveUp(run, pending, undefined);
+  const [at = -Infinity, epoch] = pending.began ?? [];
+  // This thread has outlived the attempt, and lost only its shard, for example after a failed save.
+  if (servedSince(run.ctx) <= at && epoch !== epochOf(run.ctx)) return interrupt(pending);
   pending.dueAt = 0;
   delete pending.leasedUntil;
   if (pending.isHeld) return;
   const progress = afterCrash({ ...FIRST_PROGRESS, ...pending.progress });
   if (progress !== null) pending.progress = { spent: 0, crashes: progress.crashes, isAlone: false };
   else if (pending.kind === 'compensation' || run.state.ending === undefined) {
-    const message = `'${pending.name}' was running alone when its thread ended repeatedly, or its store kept failing. Check the log, fix the cause, and retry the run.`;
+    const message = `'${pending.name}' was running alone when its thread ended repeatedly. Check the log, fix the cause, and retry the run.`;
     run.park(storeError(workflowError('TROUPE_WORKFLOW_STEP_CRASHED', message), pending.name));
   }
 }
@@ -111,6 +114,7 @@ export function startAttempts(run: Run, planOf: (pending: Pending) => AttemptPla
     if (plan === undefined) return;
     pending.dueAt = null;
     pending.starts++;
+    pending.began = [now, epochOf(ctx)];
     delete pending.leasedUntil;
     if (pending.progress !== undefined) pending.isHeld = isSuspect({ ...FIRST_PROGRESS, ...pending.progress });
     const attempt = new Attempt(kernel, { workflow: definition.name, startedAt, nonce, generation }, plan, pending);
@@ -189,6 +193,7 @@ function onReport(run: Run, report: AttemptReport): void {
   if (error === undefined) return run.settle({ type: 'outcome', index, value, attempts });
   delete pending.leasedUntil;
   if (pending.kind === 'step' && ((retryIn === undefined && !isUncounted) || run.state.ending !== undefined)) {
+    run.state.hasFailedStep = true;
     // A rejection vouches only for its own attempt. An earlier one may have taken effect before it was interrupted.
     const hasNoEffect = pending.starts <= (isRejected ? 1 : 0);
     return run.settle({ type: 'outcome', index, error, thrown, attempts, hasNoEffect, isRejected, isUnstorable });

@@ -1,5 +1,6 @@
 /** Gives the turns of a run to its function, and turns the function's decisions into pending operations. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { Defaults } from '@troupe/actors/internal';
 import { decodeOn, serviceOf } from '@troupe/entity/extension';
 import { assertDefined } from '@troupe/protocol';
@@ -7,7 +8,7 @@ import { threshold } from '@troupe/protocol/internal';
 import { storeError, unknownWorkflow, workflowError } from '../errors.ts';
 import { type End, Execution } from '../execution/execution.ts';
 import { isTimed, type Operation } from '../execution/operations.ts';
-import type { Decisions, Turn } from '../history.ts';
+import type { Decisions, Outcome, Turn } from '../history.ts';
 import { decisionsKey, OUTPUT_KEY, PART_BYTES, putValue, sizeOfDecisions } from '../items.ts';
 import { SEEN_TWICE } from '../legacy/lent-events.ts';
 import { versionFor } from '../legacy/turn-marks.ts';
@@ -24,6 +25,8 @@ import { giveUp } from './steps.ts';
 const TURNS_MAX = threshold('workflow.turns.turnsMax', 512, [1, 2, 5]);
 /** A turn that has waited for longer than this many milliseconds runs at the current time, not that of its input. */
 const LATE_AFTER = 1_000;
+/** The decisions of a turn that has been annulled. */
+const VOID: Decisions = { commands: [], isVoid: true };
 const RANDOM_STEPS = 2 ** 30;
 
 /** Returns the run's execution, after it has been given all recorded turns. */
@@ -72,7 +75,11 @@ export async function runFunction(run: Run, execution: Execution, turns: Turn[])
     const turn = turns[state.applied];
     if (turn === undefined) return;
     const decisions = await execution.apply(turn, timeOf(run, turn));
-    if (execution.problem === undefined && !accept(run, execution, turn, decisions)) return;
+    if (execution.problem !== undefined) break;
+    for (const [text, operation] of execution.hazards) run.ctx.log.warn({ operation }, text);
+    const { end } = execution;
+    if (end !== undefined && 'error' in end && (await holdsError(run, execution, turns, end.error))) return;
+    if (!accept(run, execution, turn, decisions)) return;
   }
   run.park(execution.problem);
 }
@@ -87,7 +94,6 @@ function accept(run: Run, execution: Execution, turn: Turn, decisions: Decisions
   const { end } = execution;
   let output: Uint8Array | undefined;
   try {
-    if (end !== undefined && 'error' in end && holdsError(run, execution, turn, end.error)) return false;
     if (end !== undefined && 'value' in end) output = encode('the output of the run', end.value, BYTES_MAX.result);
     else mustFit(run, decisions);
   } catch (error) {
@@ -115,22 +121,53 @@ function formatOf({ state }: Run, decisions: Decisions, output: Uint8Array | und
 
 /**
  * Parks the run if the function's error is a bug that should be fixed, and not undone. If an operator has retried the
- * run and the error is the failure of this turn's step, the turn is annulled and the step runs again.
+ * run and the error comes from a step, that step's failure is annulled and it runs again.
  */
-function holdsError(run: Run, execution: Execution, turn: Turn, error: unknown): boolean {
+async function holdsError(run: Run, execution: Execution, turns: readonly Turn[], error: unknown): Promise<boolean> {
   const { state, definition } = run;
   const source = execution.sourceOf(error);
   const parksOn = definition.parksOn ?? (run.rules.parkOnError ? isUnexpected : undefined);
-  if (!source?.isUnstorable && !parksOn?.(error)) return false;
-  run.memory.execution = undefined;
-  if (source !== turn.input || !source.attempts || state.applied >= (state.retriedTurns ?? 0))
+  try {
+    if (!source?.isUnstorable && !parksOn?.(error)) return false;
+  } catch (thrown) {
+    run.park(storeError(thrown));
+    return true;
+  }
+  // The function may have replaced the error of this turn's step with its own.
+  const at = source === undefined ? state.applied : turns.findIndex(({ input }) => input === source);
+  const failure = turns[at]?.input as Outcome;
+  const isFailure = source !== undefined || (failure.error !== undefined && !failure.isUnstorable);
+  if (!isFailure || !failure.attempts || at >= (state.retriedTurns ?? 0)) run.park(storeError(error));
+  else if (at < state.applied && !(await replaysWithout(run, turns, at))) {
+    const text =
+      'a retry cannot repeat a step, because the function has acted on its failure: handle the error in the code, or cancel the run';
+    run.ctx.log.warn({ step: failure.error?.step }, text);
     run.park(storeError(error));
-  else {
+  } else {
+    run.memory.execution = undefined;
     run.useFormat(2);
-    record(run, turn, { commands: [], isVoid: true });
-    const step = pendingOf(assertDefined(execution.operations.all[source.index], 'the failed step'), 0);
-    state.pending.push({ ...step, starts: source.attempts, hasCheckpoint: true });
+    record(run, turns[at] as Turn, VOID, at);
+    const step = pendingOf(assertDefined(execution.operations.all[failure.index], 'the failed step'), 0);
+    state.pending.push({ ...step, starts: failure.attempts, hasCheckpoint: true });
     run.continueIn(0);
+  }
+  return true;
+}
+
+/** Whether the function makes all its recorded decisions without the input of one turn. */
+async function replaysWithout(run: Run, turns: readonly Turn[], omitted: number): Promise<boolean> {
+  const trial = newExecution(run);
+  const effectsOf = ({ commands, received, withdrawn, resumed, aborted }: Decisions = VOID): unknown => [
+    commands.length,
+    received,
+    withdrawn,
+    resumed,
+    aborted,
+  ];
+  for (const [index, turn] of turns.slice(0, run.state.applied).entries()) {
+    const decisions = await trial.replay(index === omitted ? { ...turn, decisions: VOID } : turn);
+    if (trial.problem !== undefined) return false;
+    if (index >= omitted && !isDeepStrictEqual(effectsOf(decisions), effectsOf(turn.decisions))) return false;
   }
   return true;
 }
@@ -162,14 +199,14 @@ function mustFit(run: Run, decisions: Decisions): void {
   throw workflowError('TROUPE_WORKFLOW_TOO_LARGE', `${problem} Start them in batches.`);
 }
 
-function record(run: Run, turn: Turn, decisions: Decisions): void {
+function record(run: Run, turn: Turn, decisions: Decisions, index: number = run.state.applied): void {
   const { state, ctx } = run;
   const size = sizeOfDecisions(decisions);
   turn.decisions = decisions;
   run.written += size;
   // The decisions of a turn that is already stored need an item of their own.
-  if (state.applied < run.saved) putValue(ctx.items, decisionsKey(state.generation, state.applied), decisions, size);
-  state.applied++;
+  if (index < run.saved) putValue(ctx.items, decisionsKey(state.generation, index), decisions, size);
+  if (index === state.applied) state.applied++;
 }
 
 /** @param added The number of new operations. */

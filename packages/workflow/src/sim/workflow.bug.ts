@@ -40,7 +40,7 @@ export const bugs: readonly MutationBug[] = [
     ],
   }),
   mutationBug('workflow-7', 'the decisions of the last turn before a retry are not stored', {
-    'workflow/src/run/turns.ts': ['state.applied < run.saved', 'state.applied < run.saved - 1'],
+    'workflow/src/run/turns.ts': ['index < run.saved', 'index < run.saved - 1'],
   }),
   mutationBug('workflow-8', 'a wait that has lost a race keeps its event', {
     'workflow/src/execution/ordered-events.ts': ['else \u00abthis.operations.withdraw(wait)\u00bb', 'undefined'],

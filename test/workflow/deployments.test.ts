@@ -1,0 +1,84 @@
+/** Runs whose hosts stop, join or have other code. All times are virtual. */
+import { memoryStore } from '@troupe/entity/extension';
+import { createSystem } from 'troupe';
+import { nats } from 'troupe/nats';
+import { type AnyWorkflow, defineWorkflow, start, type Workflows } from 'troupe/workflow';
+import { expect, it } from 'vitest';
+import { simulateActors, simulateProcesses } from '../simulate.ts';
+
+const IDS = Array.from({ length: 12 }, (_, index) => `r${index}`);
+
+/** Returns the start-up code of hosts that share a store. */
+function hostsUnder(defaults: '0.3' | '0.4') {
+  const storage = memoryStore();
+  return (workflow: AnyWorkflow) =>
+    async ({ name }: { name: string }): Promise<Workflows> => {
+      const cluster = nats({ servers: 'nats.invalid', name: 'shop', process: name });
+      return await start(await createSystem({ defaults, cluster }), { workflows: [workflow], storage });
+    };
+}
+
+const beginAll = (workflows: Workflows) => Promise.all(IDS.map((id) => workflows.begin('W', undefined, { id })));
+const results = (workflows: Workflows) => Promise.all(IDS.map((id) => workflows.result('W', id)));
+
+it('lets runs with an appended step wait on older code, and continues them on the newer', () => {
+  const host = hostsUnder('0.4');
+  const release = (version: number) =>
+    host(
+      defineWorkflow({ url: `${import.meta.url}?${version}` }, 'W', async (flow) => {
+        await flow.step('ship', () => {});
+        return version === 2 && (await flow.waitFor('review'));
+      }),
+    );
+  return simulateProcesses({ processes: { a: release(2) } }, async (world) => {
+    await world.whenUp('a');
+    await world.call('a', beginAll);
+    await world.sleep(1_000);
+    await world.upgrade('a', release(1));
+    await world.call('a', (workflows) => Promise.all(IDS.map((id) => workflows.send('W', id, 'review', id))));
+    await world.upgrade('a', release(2));
+    expect(await world.call('a', results)).toEqual(IDS);
+  });
+});
+
+it.each([
+  ['0.4', 1],
+  ['0.3', 2],
+] as const)(
+  'under %s, a step whose only host stops beside another starts %i times (finishesStepsOnStop)',
+  async (defaults, expected) => {
+    const [host, starts] = [hostsUnder(defaults), [] as string[]];
+    const Mail = defineWorkflow(import.meta, 'W', (flow) =>
+      flow.step('s', ({ ctx }) => starts.push(flow.id) && ctx.sleep(1_800)),
+    );
+    const Other = defineWorkflow(import.meta, 'Other', async () => {});
+    await simulateProcesses({ processes: { a: host(Mail), b: host(Other) } }, async (world) => {
+      await Promise.all(world.processes.map(world.whenUp));
+      await world.sleep(3_000);
+      await world.call('a', beginAll);
+      await world.restart('a');
+      await world.call('a', results);
+      expect(starts).toHaveLength(expected * IDS.length);
+    });
+  },
+);
+
+it.each([
+  ['blocked', 1],
+  ['ended', 2],
+])('a step whose thread is %s after its shard has moved starts %i times', async (fault, expected) => {
+  const starts: string[] = [];
+  const Encode = defineWorkflow(import.meta, 'W', (flow) =>
+    flow.step('encode', ({ ctx }) => starts.push(ctx.node) && ctx.sleep(40_000), { timeout: 120_000 }),
+  );
+  await simulateActors({ nodes: 1, options: { hangTimeout: false }, safetyTicks: 200_000 }, async (system, world) => {
+    const workflows = await start(system, { workflows: [Encode], storage: 'memory' });
+    await beginAll(workflows);
+    await system.addNode('n2');
+    await world.sleep(10_000);
+    if (fault === 'blocked') world.pause('n1', 15_000);
+    else world.crash('n1');
+    await results(workflows);
+    expect([starts.length, starts.includes('n2')]).toEqual([expected * IDS.length, fault === 'ended']);
+  });
+});

@@ -1,0 +1,128 @@
+/** The request ids and tells of steps. */
+import { defineEntity } from 'troupe/entity';
+import { type StepAttempt, StepRejection } from 'troupe/workflow';
+import { describe, expect, it } from 'vitest';
+import { setUpApplication } from './fixtures/application.ts';
+import { define, never } from './fixtures/kit.ts';
+
+const HOUR = 3_600_000;
+const once = { retry: { attempts: 1 } };
+const Sum = defineEntity(import.meta, 'Sum', {
+  init: () => ({ sum: 0 }),
+  on: { add: (state, n: number) => (state.sum += n), subtract: (state, n: number) => (state.sum -= n) },
+});
+
+async function setUp(body: Parameters<typeof define>[0]) {
+  const kit = await setUpApplication({ entities: [Sum], workflows: [define(body)] });
+  const { ask } = kit.system.entity(Sum, '');
+  return Object.assign(kit, { ask, sum: () => ask.add(0) });
+}
+
+const range = (length: number): string[] => Array.from({ length }, (_, index) => `${index}`);
+
+describe.each([100, 300])('%i request ids', (count) => {
+  const ids = range(count);
+
+  it('outlast a downtime, and expire afterwards', async () => {
+    const kit = await setUp(never);
+    const addAll = () => Promise.all(ids.map((requestId) => kit.ask.add(1, { requestId })));
+    await addAll();
+    await kit.restart(48 * HOUR);
+    await kit.ask.add(1);
+    await kit.system.advance(60_000);
+    await addAll();
+    await kit.system.advance(HOUR);
+    expect(await kit.ask.add(-1)).toBe(count);
+    expect(await kit.ask.add(1, { requestId: '0' })).toBe(count + 1);
+  });
+
+  it('stay while their runs are parked or have no host, and expire when their steps have ended', async () => {
+    let isDown = true;
+    const kit = await setUp(async (flow) => {
+      const sell = async ({ ctx }: StepAttempt) => {
+        await ctx.entity(Sum, '').ask.add(1, { requestId: flow.id });
+        if (isDown) throw new Error('HTTP 503');
+      };
+      await flow.step('sell', sell, once);
+    });
+    const passTime = async () => {
+      for (const n of [1, -1]) await kit.system.advance(HOUR / 4).then(() => kit.ask.add(n));
+    };
+    await Promise.all(ids.map((id) => kit.app.workflows.begin('W', 0, { id })));
+    await passTime();
+    await kit.restart(0, { entities: [Sum] });
+    await passTime();
+    await kit.restart();
+    isDown = false;
+    await Promise.all(ids.map((id) => kit.app.workflows.retry('W', id)));
+    await passTime();
+    expect(await kit.app.workflows.list({ status: 'completed', limit: count })).toHaveLength(count);
+    expect(await kit.sum()).toBe(count);
+    await Promise.all(ids.map((requestId) => kit.ask.add(1, { requestId })));
+    expect(await kit.sum()).toBe(2 * count - 64);
+  });
+});
+
+describe.each(['ask', 'send'] as const)('a run that is deleted and begun again, with its key in %s', (verb) => {
+  it.each([
+    ['pays again after a refund by the same handler', 'add', -30, 0],
+    ['pays again after a refund by another handler', 'subtract', 30, 0],
+    ['does not pay twice without a refund, and is reported', undefined, 0, 2],
+  ] as const)('%s', async (_what, undo, amount, warnings) => {
+    const kit = await setUp(async (flow, fails: boolean) => {
+      const pay = ({ ctx, key }: StepAttempt) => ctx.entity(Sum, '')[verb].add(30, { requestId: key });
+      await flow.step('pay', pay, {
+        compensate: ({ ctx, key }) => undo && ctx.entity(Sum, '')[verb][undo](amount, { requestId: key }),
+      });
+      if (fails) throw new StepRejection('out of stock');
+    });
+    for (const fails of [true, true, false]) {
+      await kit.app.workflows.begin('W', fails, { id: 'r' });
+      await kit.system.advance(1_000);
+      expect(await kit.sum()).toBe(fails && undo ? 0 : 30);
+      await kit.app.workflows.delete('W', 'r');
+    }
+    expect(kit.logged('uniqueKey')).toHaveLength(warnings);
+  });
+});
+
+describe('the tell of a step', () => {
+  it('precedes its later asks, and is applied once although the step is interrupted', async () => {
+    const seen: number[] = [];
+    const kit = await setUp((flow) =>
+      flow.step('pay', async ({ ctx }) => {
+        for (const n of [1, 1, 5]) ctx.tell(Sum, '').add(n);
+        if (seen.push(await ctx.entity(Sum, '').ask.add(0)) === 1) await never();
+      }),
+    );
+    await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(100);
+    await kit.restart(HOUR);
+    await kit.system.advance(100);
+    expect(seen).toEqual([7, 7]);
+  });
+
+  it('is a new message after a checkpoint', async () => {
+    const kit = await setUp((flow) =>
+      flow.step('count', async ({ ctx, checkpoint, heartbeat }) => {
+        ctx.tell(Sum, '').add(1);
+        if (checkpoint === undefined) await heartbeat('first').then(never);
+      }),
+    );
+    await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(100);
+    await kit.restart();
+    await kit.system.advance(100);
+    expect(await kit.sum()).toBe(2);
+  });
+
+  it('is saved before the result, and a failed save uses no attempt', async () => {
+    const kit = await setUp((flow) => flow.step('pay', ({ ctx }) => ctx.tell(Sum, '').add(1), once));
+    kit.disk.brokenType = 'Sum';
+    const id = await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(60_000);
+    kit.disk.brokenType = '';
+    await kit.system.advance(60_000);
+    expect([(await kit.app.workflows.get('W', id))?.status, await kit.sum()]).toEqual(['completed', 1]);
+  });
+});
