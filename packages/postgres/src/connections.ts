@@ -42,6 +42,11 @@ const UNSAFE_SETTINGS = {
     'PostgreSQL runs with synchronous_commit=off, which would lose acknowledged changes in a crash. Troupe turns it on for its own writes.',
 } as const;
 
+const IN_FAILED_TRANSACTION = '25P02';
+const IS_FIRST_STATEMENT = 'SELECT WHERE statement_timestamp() = transaction_timestamp()';
+const OPEN_TRANSACTION =
+  'A connection was returned to the given pool inside a transaction, so Troupe cannot use it. Run COMMIT or ROLLBACK on every path before release().';
+
 const ignore = (): void => {};
 
 /** The service that uses a pool. */
@@ -71,7 +76,7 @@ export class Connections {
   private readonly ready = new WeakSet<PostgresClient>();
   /** The names of the prepared statements of each connection that may have any. */
   private readonly names = new WeakMap<PostgresClient, Map<string, string>>();
-  /** The settings that were off on the latest connection, and have been reported. */
+  /** The problems that have been reported. A setting is removed when a new connection has it on. */
   private readonly reported = new Set<string>();
   private closing: Promise<void> | undefined;
 
@@ -141,8 +146,38 @@ export class Connections {
     }
   }
 
-  /** Takes a connection for a transaction. */
+  /** Takes a connection that is not in a transaction. The application's own transactions are left as they are. */
   async take(): Promise<PooledConnection> {
+    if (!this.isBorrowed) return await this.connect();
+    const unusable: PooledConnection[] = [];
+    try {
+      while (unusable.length < this.size) {
+        const connection = await this.connect();
+        if (await this.isIdle(connection)) return connection;
+        unusable.push(connection);
+        if (!this.reported.has(OPEN_TRANSACTION)) this.owner.log.warn({}, OPEN_TRANSACTION);
+        this.reported.add(OPEN_TRANSACTION);
+      }
+      throw Object.assign(new Error(OPEN_TRANSACTION), { syscall: 'connect' });
+    } finally {
+      for (const { release } of unusable) release(false);
+    }
+  }
+
+  private async isIdle({ client, release }: PooledConnection): Promise<boolean> {
+    const known = client as { readonly readyForQuery?: boolean; getTransactionStatus?(): string | null };
+    if (known.readyForQuery && known.getTransactionStatus) return known.getTransactionStatus() === 'I';
+    // A statement of the application is still running, or this version of pg does not report the status.
+    try {
+      return (await queryOn(client, IS_FIRST_STATEMENT, [], this.timeout)).length > 0;
+    } catch (error) {
+      if (sqlStateOf(error) === IN_FAILED_TRANSACTION) return false;
+      release(true);
+      throw error;
+    }
+  }
+
+  private async connect(): Promise<PooledConnection> {
     if (this.closing !== undefined) throw new Error('The connections are closed.');
     const connecting = this.pool.connect().then((client): PooledConnection => {
       let isTaken = true;
