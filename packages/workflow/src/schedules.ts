@@ -35,6 +35,8 @@ interface Stored {
   /** The id of the latest run until it ends, and the time of the run that waits for that. */
   running?: string | undefined;
   queuedAt?: number | undefined;
+  /** The first time that was due while no host listed the workflow. */
+  missedAt?: number | undefined;
 }
 
 export interface ScheduleProtocol {
@@ -42,11 +44,14 @@ export interface ScheduleProtocol {
   remove(name: string): boolean;
   list(): ScheduleInfo<Uint8Array>[];
   fire(name: string): void;
+  catchUp(): void;
   ended(run: { readonly name: string; readonly id: string }): void;
 }
 
 export const OVERLAPS: readonly string[] = ['skip', 'allow', 'queue', 'replace'];
 const SCHEDULES_MAX = 100;
+/** The bounds on the time between two checks for a host, in milliseconds. */
+const RECHECK = { min: 1_000, max: 30_000 } as const;
 
 /** Its key is the workflow's name. */
 export const Schedules: EntityDefinition<ScheduleProtocol> = defineEntityIn(
@@ -76,14 +81,10 @@ export const Schedules: EntityDefinition<ScheduleProtocol> = defineEntityIn(
         return Array.from(all.values(), ({ declared }) => ({ ...declared, nextAt: times.get(declared.name) }));
       },
       fire({ all }, name: string, ctx): void | Promise<void> {
-        const [schedule, type] = [all.get(name) as Stored, typeOf(ctx.key)];
-        if (serviceOf(ctx).types.has(type)) return fire(schedule, ctx);
-        const onAnswer = (hasOtherHost: boolean): void =>
-          hasOtherHost
-            ? fire(schedule, ctx)
-            : ctx.log.warn({ schedule: name }, 'a schedule is due, but its workflow is not listed');
-        return codeWaitsOf(ctx).report({ type }).then(onAnswer);
+        (all.get(name) as Stored).missedAt ??= ctx.reminder?.scheduledAt;
+        return catchUp(all, ctx);
       },
+      catchUp: ({ all }, _none: undefined, ctx): void | Promise<void> => catchUp(all, ctx),
       ended({ all }, { name, id }: Parameters<ScheduleProtocol['ended']>[0], ctx): void {
         const schedule = all.get(name);
         if (schedule?.running !== id) return;
@@ -94,12 +95,33 @@ export const Schedules: EntityDefinition<ScheduleProtocol> = defineEntityIn(
   },
 );
 
+/** Fires the schedules that are due, as soon as a host lists their workflow. */
+function catchUp(all: Map<string, Stored>, ctx: EntityContext): void | Promise<void> {
+  const [type, due] = [typeOf(ctx.key), [...all.values()].filter(({ missedAt }) => missedAt !== undefined)];
+  const onAnswer = (hasHost: boolean): void => {
+    if (hasHost) for (const schedule of due) fire(schedule, ctx);
+    if (hasHost || due.length === 0) return;
+    if (ctx.reminder?.name)
+      ctx.log.warn({ schedule: ctx.reminder.name }, 'a schedule is due, but its workflow is not listed');
+    const waited = ctx.now() - (due[0]?.missedAt as number);
+    // No schedule has the empty name.
+    ctx.remind('catchUp', Math.min(Math.max(waited / 4, RECHECK.min), RECHECK.max), { name: '' });
+  };
+  return serviceOf(ctx).types.has(type) ? onAnswer(true) : codeWaitsOf(ctx).report({ type }).then(onAnswer);
+}
+
 function fire(schedule: Stored, ctx: EntityContext): void {
   const { running, queuedAt, declared } = schedule;
-  const at = ctx.reminder?.scheduledAt as number;
+  const at = schedule.missedAt as number;
+  schedule.missedAt = undefined;
   if (running === undefined || declared.overlap === 'allow') return begin(schedule, at, ctx);
-  if (declared.overlap === 'skip' || queuedAt !== undefined)
+  if (declared.overlap === 'skip' || queuedAt !== undefined) {
     kernelOf(ctx).use(WorkflowNode).count(serviceOf(ctx).name, ctx.key, 'schedule-skipped');
+    ctx.log.warn(
+      { schedule: declared.name, running },
+      'a schedule skipped a time, because its previous run has not ended: check whether that run is parked',
+    );
+  }
   if (declared.overlap !== 'skip') schedule.queuedAt = at;
   if (declared.overlap === 'replace')
     tellReliably(ctx, runRef(kernelOf(ctx), ctx.key, running), 'replace', declared.name);
