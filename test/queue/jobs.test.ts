@@ -16,11 +16,11 @@ describe('a message', () => {
   it('runs at its time, or now if that has passed', async () => {
     const { queues, advance, collect } = await setUp();
     const { seen } = collect(Jobs);
-    await queues.enqueue(Jobs, 'later', { runAt: new Date(EPOCH + 5_000) });
+    const { id } = await queues.enqueue(Jobs, 'later', { runAt: new Date(EPOCH + 5_000) });
     await queues.enqueue(Jobs, 'past', { runAt: 0 });
     await queues.enqueue(Jobs, 'negative', { delay: -2.5 });
     await advance(4_999);
-    expect([seen, await queues.get(Jobs, 1)]).toMatchObject([
+    expect([seen, await queues.get(Jobs, id)]).toMatchObject([
       ['past', 'negative'],
       { state: 'delayed', runAt: EPOCH + 5_000 },
     ]);
@@ -57,15 +57,16 @@ describe('a message', () => {
     const { system, queues, advance } = await setUp();
     const ids: string[] = [];
     const fail = ({ uniqueId }: queue.DeliveredMessage<unknown>) => Promise.reject(ids.push(uniqueId));
-    await queues.enqueue(Jobs, 1);
-    const first = await queues.get(Jobs, 1);
+    // The clock stands still, so each of these messages gets the same id.
+    const { id } = await queues.enqueue(Jobs, 1);
+    const first = await queues.get(Jobs, id);
     await queues.close();
     const other = await queue.start(system, { queues: QUEUES, storage: 'memory' });
     await other.enqueue(Jobs, 1);
     await other.publish(Events, 1);
     other.consume(Jobs, fail);
     await advance(5_000);
-    const stored = await Promise.all(['Jobs', 'Events/mail', 'Events/audit'].map((name) => other.get(name, 1)));
+    const stored = await Promise.all(['Jobs', 'Events/mail', 'Events/audit'].map((name) => other.get(name, id)));
     expect(ids).toEqual(range(3).map(() => stored[0]?.uniqueId));
     expect(new Set([first, ...stored].map((each) => each?.uniqueId)).size).toBe(4);
     expect(ids[0]).toMatch(/^\w{8}(-\w{4}){3}-\w{12}$/);
@@ -92,8 +93,8 @@ describe('a message', () => {
     expect(await queues.deadLetters(Jobs)).toMatchObject([{ error: { code: 'TROUPE_DHT_UNAVAILABLE' } }]);
   });
 
-  it('uses no attempt while a service has not started, or its store is down', async () => {
-    const { system, queues, advance } = await setUp();
+  it('uses no attempt while a service has not started, or its store is down, under the defaults of 0.3', async () => {
+    const { system, queues, advance } = await setUp('0.3');
     const attempts = new Set<number>();
     await queues.enqueue(Small, 1);
     queues.consume(Small, async ({ attempt, entity, uniqueId }) => {
@@ -117,8 +118,8 @@ describe('a message', () => {
     const cause = Object.assign(new Error('declined', { cause: 'limit' }), fields, { retry() {}, apiKey: 'secret' });
     const small = Object.assign(new Error('large'), { page: fields.page });
     await Promise.all(range(200).map((n) => queues.enqueue(Jobs, n)));
-    const reject = ({ id }: queue.Message<unknown>) =>
-      Promise.reject(new queue.MessageRejection('no', { cause: id === 1 ? cause : small }));
+    const reject = ({ payload }: queue.Message<unknown>) =>
+      Promise.reject(new queue.MessageRejection('no', { cause: payload === 0 ? cause : small }));
     queues.consume(Jobs, reject, { concurrency: 200 });
     await advance(1);
     const [letter] = await queues.deadLetters(Jobs, { limit: 1 });
@@ -186,8 +187,8 @@ describe('an operator', () => {
     const { queues, itemsOf } = await setUp();
     const optionsOf = (n: number) => (n < 4_200 ? { orderingKey: `${n}` } : { orderingKey: '4199', priority: n % 2 });
     const large = 'x'.repeat(200_000);
-    await Promise.all(range(4_500).map((n) => queues.enqueue(Jobs, n < 4_495 ? n : large, optionsOf(n))));
-    expect(await queues.get(Jobs, 4_000)).toMatchObject({ payload: 3_999, state: 'ready' });
+    const jobs = await Promise.all(range(4_500).map((n) => queues.enqueue(Jobs, n < 4_495 ? n : large, optionsOf(n))));
+    expect(await queues.get(Jobs, jobs[3_999]?.id as number)).toMatchObject({ payload: 3_999, state: 'ready' });
     expect(await Array.fromAsync(queues.messages(Jobs, { state: 'blocked' }))).toHaveLength(300);
     expect([await queues.purge(Jobs), await itemsOf('Jobs')]).toEqual([4_500, []]);
   }, 60_000);
@@ -289,15 +290,16 @@ it('forgets the cached changes of an exchange that fails halfway', async () => {
   const { queues, store, advance, itemsOf } = await setUp();
   const { loadItems } = store;
   const seen: number[] = [];
-  for (const _ of range(3)) await queues.enqueue(Jobs, 'x'.repeat(600), { orderingKey: 'k' });
+  const ids: number[] = [];
+  for (const _ of range(3)) ids.push((await queues.enqueue(Jobs, 'x'.repeat(600), { orderingKey: 'k' })).id);
   queues.consume(Jobs, ({ id }) => {
     if (seen.push(id) === 1) store.loadItems = () => Promise.reject(new Error('down'));
   });
   await advance(1_000);
-  expect(seen).toEqual([1]);
+  expect(seen).toEqual(ids.slice(0, 1));
   Object.assign(store, { loadItems });
   await advance(5_000);
-  expect([seen, await queues.stats(Jobs), await itemsOf('Jobs')]).toMatchObject([[1, 2, 3], { completed: 3 }, []]);
+  expect([seen, await queues.stats(Jobs), await itemsOf('Jobs')]).toMatchObject([ids, { completed: 3 }, []]);
 });
 
 it('rejects bad times, priorities, schedules and selectors', async () => {

@@ -11,7 +11,7 @@ describe('a queue', () => {
     const { queues, advance, collect, itemsOf } = await setUp();
     const payloads = [...range(600), new Map([[1n, new Date(5)]]), ...range(9).map((n) => `${n}`.repeat(250_000))];
     const results = await Promise.all(payloads.map((payload) => queues.enqueue(Jobs, payload)));
-    expect(results.map(({ id }) => id)).toEqual(range(610).map((n) => n + 1));
+    expect(results.map(({ id }) => id)).toEqual([...new Set(results.map(({ id }) => id))].sort((a, b) => a - b));
     const { seen } = collect(Jobs, { concurrency: 1_000 });
     await advance(1);
     expect(seen).toEqual(payloads);
@@ -46,15 +46,16 @@ describe('a queue', () => {
     const { seen } = collect(Jobs);
     const options = { deduplicationId: 'a' };
     const twice = await Promise.all([queues.enqueue(Jobs, 1, options), queues.enqueue(Jobs, 1, options)]);
-    expect(twice).toEqual([false, true].map((isDuplicate) => ({ id: 1, isDuplicate })));
+    const [{ id }] = twice;
+    expect(twice).toEqual([false, true].map((isDuplicate) => ({ id, isDuplicate })));
     await queues.enqueue(Jobs, 2, { deduplicationId: 'b' });
     await advance(599_999);
-    expect(await queues.enqueue(Jobs, 1, options)).toEqual({ id: 1, isDuplicate: true });
+    expect(await queues.enqueue(Jobs, 1, options)).toEqual({ id, isDuplicate: true });
     const conflict = { code: 'TROUPE_QUEUE_ID_CONFLICT', kind: 'invalid' };
     await expect(queues.enqueue(Jobs, 3, options)).rejects.toMatchObject(conflict);
     await expect(queues.enqueue(Jobs, 1, { ...options, orderingKey: 'k' })).rejects.toMatchObject(conflict);
     await advance(1);
-    expect(await queues.enqueue(Jobs, 3, options)).toEqual({ id: 3, isDuplicate: false });
+    expect(await queues.enqueue(Jobs, 3, options)).toMatchObject({ isDuplicate: false });
     await advance(1);
     expect(seen).toEqual([1, 2, 3]);
     expect(await itemsOf('Jobs')).toEqual([expect.stringMatching(/^#e.*a$/), '#i/a']);
@@ -65,8 +66,8 @@ describe('a queue', () => {
     const attempts: number[][] = [];
     let isBroken = true;
     const large = 'x'.repeat(1_000);
-    await queues.enqueue(Jobs, 'flaky');
-    await queues.enqueue(Jobs, large);
+    const { id } = await queues.enqueue(Jobs, 'flaky');
+    const other = await queues.enqueue(Jobs, large);
     queues.consume(Jobs, ({ payload, attempt }) => {
       if (payload === large) throw new queue.MessageRejection('hopeless');
       attempts.push([attempt, now()]);
@@ -80,13 +81,17 @@ describe('a queue', () => {
       [3, 3_000],
     ]);
     expect(await queues.deadLetters(Jobs, { limit: 1 })).toMatchObject([
-      { id: 1, payload: 'flaky', attempts: 3, error: { name: 'RangeError', message: 'broken' } },
+      { id, payload: 'flaky', attempts: 3, error: { name: 'RangeError', message: 'broken' } },
     ]);
-    expect(await queues.deadLetters('Jobs', { after: 1 })).toMatchObject([
-      { id: 2, payload: large, attempts: 1, error: { code: 'TROUPE_QUEUE_MESSAGE_REJECTED' } },
+    expect(await queues.deadLetters('Jobs', { after: id })).toMatchObject([
+      { id: other.id, payload: large, attempts: 1, error: { code: 'TROUPE_QUEUE_MESSAGE_REJECTED' } },
     ]);
     isBroken = false;
-    const results = [await queues.requeue(Jobs, 1), await queues.requeue(Jobs, 1), await queues.discard(Jobs, 2)];
+    const results = [
+      await queues.requeue(Jobs, id),
+      await queues.requeue(Jobs, id),
+      await queues.discard(Jobs, other.id),
+    ];
     expect(results).toEqual([true, false, true]);
     await advance(1);
     expect(attempts.at(-1)?.[0]).toBe(1);
