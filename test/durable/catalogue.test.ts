@@ -6,7 +6,7 @@ import { createSystem } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity, type EntityStore } from 'troupe/entity';
 import { nats } from 'troupe/nats';
-import { defineQueue } from 'troupe/queue';
+import { defineDurableTopic, defineQueue } from 'troupe/queue';
 import type { ProcessWorld } from 'troupe/sim';
 import { defineWorkflow, type StepContext } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
@@ -63,6 +63,15 @@ async function pay(id: string, ticks: number, { ctx, signal }: StepContext): Pro
 
 const [OLD, NEW] = [release(1), release(2)];
 const Emails = defineQueue<string>(import.meta, 'Emails');
+const Chat = defineEntity(import.meta, 'Chat', {
+  init: () => ({}),
+  on: { say: (_state, ticks: number, ctx) => ctx.sleep(ticks).then(() => ctx.signal.aborted) },
+});
+const topic = (...names: string[]) =>
+  defineDurableTopic<string>({ url: `${import.meta.url}?${names}` }, 'News', {
+    subscriptions: Object.fromEntries(names.map((name) => [name, {}])),
+  });
+const [News, AuditedNews] = [topic('mail'), topic('mail', 'audit')];
 
 type Setup = Partial<durable.StartOptions> & { version?: string; defaults?: '0.3' | '0.4'; role?: 'client' };
 
@@ -142,7 +151,7 @@ describe('two versions of the code', () => {
       expect([await notes(world), await problems(world, 'web')]).toEqual([all(['a', 'b']), '']);
     }));
 
-  it('sets such a message aside under earlier defaults', () =>
+  it('sets such a message aside under the defaults of 0.3 (waitsForCode)', () =>
     simulate({ old: { ...OLD.all, defaults: '0.3' } }, async (world) => {
       await join(world, 'old');
       await each(world, async ({ system }, key) => {
@@ -230,6 +239,89 @@ describe('hosts with different lists', () => {
       await world.sleep(2_000);
       expect([count('start') > 0, count('often')]).toEqual([true, 1]);
     }));
+});
+
+describe('a definition without a host, beside hosts of others', () => {
+  const LISTS = { imports: { workflows: [OLD.Import] }, worker: { entities: [OLD.Account], workflows: [OLD.Payout] } };
+
+  it('makes calls wait, unless no process has ever listed it', () =>
+    simulate(LISTS, async (world) => {
+      await join(world, 'imports', 'worker');
+      await world.stop('worker');
+      const failures = await world.call('web', ({ system }) => {
+        const asks = [
+          system.entity(NEW.Account, 'a').ask.note('late', { timeout: 500 }),
+          system.entity(Chat, 'a').ask.say(0),
+        ];
+        return Promise.all(asks.map((ask) => ask.catch(({ kind, message }) => [kind, /was not passed/.test(message)])));
+      });
+      expect(failures).toEqual([
+        ['timeout', true],
+        ['not-running', true],
+      ]);
+      const results = each(world, ({ app }, id) => app.workflows.run(NEW.Payout, 0, { id, timeout: 30_000 }));
+      await world.sleep(2_000);
+      await Promise.all([join(world, 'worker'), results]);
+      expect(await notes(world)).toEqual(all(['paid']));
+    }));
+
+  it('starts one run for the times that its schedule has missed', () =>
+    simulate(LISTS, async (world) => {
+      await join(world, 'imports', 'worker');
+      await world.call('web', ({ app, system }) => {
+        const seconds = [5, 6, 7].map((ahead) => (Math.floor(clientHost(system).wall() / 1_000) + ahead) % 60);
+        return app.workflows.schedule(NEW.Payout, 'thrice', {
+          cron: `${seconds} * * * * *`,
+          input: 0,
+          overlap: 'allow',
+        });
+      });
+      await world.stop('worker');
+      await world.sleep(10_000);
+      await join(world, 'worker');
+      await world.sleep(10_000);
+      expect(count('start')).toBe(1);
+    }));
+
+  it.each(['chats', 'mailer'])('gets and loses hosts without aborting their handlers, if %s started first', (first) =>
+    simulate({ chats: { entities: [Chat] }, mailer: { queues: [Emails] }, ...LISTS }, async (world) => {
+      await join(world, ...new Set([first, 'chats']));
+      const said = each(world, ({ system }, key) => system.entity(Chat, key).ask.say(25_000, { timeout: 40_000 }));
+      await join(world, 'worker');
+      await each(world, ({ app }, id) => app.workflows.run(NEW.Payout, 0, { id, timeout: 5_000 }));
+      await world.stop('worker');
+      expect(await said).toEqual(all(false));
+    }),
+  );
+
+  it('stores messages for a new subscription as soon as its host has started', () =>
+    simulate({ old: { queues: [News, Emails] }, auditor: { queues: [AuditedNews] } }, async (world) => {
+      await join(world, 'old');
+      await world.start('auditor');
+      await world.call('old', ({ app }) => app.queues.publish(News, 'first'));
+      expect(await world.call('auditor', ({ app }) => app.queues.stats('News/audit'))).toMatchObject({ depth: 1 });
+    }));
+});
+
+describe('a running job', () => {
+  it.each([0, 1_500])('is not repeated if the other host of its queue stops %i ms after its own', (delay) =>
+    simulate({ chats: { entities: [Chat] }, a: { queues: [Emails] }, b: { queues: [Emails] } }, async (world) => {
+      await join(world, 'chats', 'a', 'b');
+      await world.call(
+        'a',
+        ({ app }) => void app.queues.consume(Emails, () => world.sleep(6_000), { concurrency: 64, grace: 10_000 }),
+      );
+      await each(world, ({ app }, key) => app.queues.enqueue(Emails, key));
+      await world.sleep(500);
+      const drain = (name: string) => world.call(name, ({ system }) => system.drain(20_000), { timeout: 30_000 });
+      await Promise.all([drain('a'), world.sleep(delay).then(() => drain('b'))]);
+      await world.restart('b');
+      expect(await world.call('b', ({ app }) => app.queues.stats(Emails))).toMatchObject({
+        depth: 0,
+        completed: KEYS.length,
+      });
+    }),
+  );
 });
 
 describe('a running step', () => {

@@ -19,3 +19,11 @@ it('lists runs by status without index rows, until a custom store declares that 
     expect(disk.saves.flat().some(({ type }) => type !== 'workflow:Order')).toBe(acceptsAnyType);
   }
 });
+
+it('gives index rows to a store that declares nothing, under the defaults of 0.3 (declaresRecordTypes)', async () => {
+  const { acceptsAnyType: _declared, ...storage } = await newDisk();
+  await using system = testSystem({ defaults: '0.3' });
+  const { workflows } = await start(system, { ...SHOP, storage });
+  await workflows.begin(Order, 3_600_000);
+  expect(storage.saves.flat().some(({ type }) => type.startsWith('workflow:Order#'))).toBe(true);
+});

@@ -38,7 +38,7 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     return { system, queues, workflows, [Symbol.asyncDispose]: () => system.drain() };
   }
 
-  it("waits for a host under the defaults '0.3', so ids stay consecutive and a conflict is an error", async () => {
+  it("waits for a host under the defaults '0.3', so ids stay consecutive and a conflict is an error (acceptsWorkWithoutHost)", async () => {
     await using web = await join('earlier', 'client', { defaults: '0.3' });
     const timeout = 60_000;
     const enqueued = web.queues.enqueue(Jobs, 'a', { timeout });
@@ -82,19 +82,12 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     await using system = await createSystem({ ...quiet, nodes: 1 });
     const storage = { postgres: { connectionString: server.connectionString, table: 'threads' } };
     await using app = await start(system, { ...DEFINITIONS, storage });
-    // The relay deletes a batch before it reads the next one, so a row that cannot be deleted holds up the later ones.
-    const stage = async (input: number, id: string): Promise<void> => {
-      await sql.query('BEGIN');
-      await app.workflows.begin(Double, input, { id, transaction: sql });
-      await sql.query('COMMIT');
-    };
-    await sql.query(`CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''denied''; END';
-      CREATE TRIGGER deny BEFORE DELETE ON threads_staged FOR EACH ROW EXECUTE FUNCTION deny()`);
-    await stage(1, 'first');
-    await until(async () => (await app.workflows.list({ workflow: Double })).length > 0);
-    await stage(21, 'second');
+    await sql.query('BEGIN');
+    await app.workflows.begin(Double, 21, { id: 'second', transaction: sql });
+    // The row cannot be read until its first byte is removed.
+    await sql.query("UPDATE threads_staged SET message = '\\xc1' || message; COMMIT");
     expect(await app.workflows.run(Reader, 'second')).toBe('TROUPE_SERVICE_TIMEOUT');
-    await sql.query('DROP TRIGGER deny ON threads_staged');
+    await sql.query('UPDATE threads_staged SET message = substr(message, 2)');
     expect(await app.workflows.result(Double, 'second', { timeout: 60_000 })).toBe(42);
   });
 
@@ -114,7 +107,7 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     );
   });
 
-  it("takes the jobs of a disconnected process before their lease ends, but only under the defaults '0.4'", {
+  it('takes the jobs of a disconnected process before their lease ends, but not under the defaults of 0.3 (recoversJobsEarly)', {
     tags: 'full',
   }, async () => {
     const disconnect = async (defaults: '0.3' | '0.4') => {
@@ -140,6 +133,40 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     await until(() => latest.length > 1);
     expect([earlier, latest]).toEqual([['other'], ['other', 'host']]);
   });
+
+  it('rejects the work of a client once a host with other tables has started', async () => {
+    await using web = await join('early', 'client');
+    const { connectionString } = server;
+    await using system = await createSystem({ ...quiet, cluster: postgres({ connectionString, name: 'early' }) });
+    await start(system, { ...DEFINITIONS, storage: { postgres: { connectionString, table: 'late' } } });
+    const code = 'TROUPE_STORAGE_OWNER';
+    await until(async () => (await web.queues.enqueue(Jobs, 'a').catch((error) => error.code)) === code);
+    await expect(web.workflows.begin(Double, 1)).rejects.toMatchObject({ code });
+    await sql.query('BEGIN');
+    const enqueued = web.queues.enqueue(Jobs, 'a', { transaction: sql }).finally(() => sql.query('ROLLBACK'));
+    await expect(enqueued).rejects.toMatchObject({ code });
+  });
+
+  it.each([true, false])(
+    'stays out of a transaction that was left in the pool (pg reports it: %s)',
+    async (reports) => {
+      const pool = new pg.Pool({ connectionString: server.connectionString });
+      onTestFinished(() => pool.end());
+      if (!reports) pool.on('connect', (client) => Object.assign(client, { getTransactionStatus: undefined }));
+      await using system = await createSystem(quiet);
+      await using app = await start(system, {
+        queues: [Jobs],
+        storage: { postgres: { pool, table: `pool_${reports}` } },
+      });
+      const client = await pool.connect();
+      await client.query('BEGIN');
+      client.release();
+      await app.queues.enqueue(Jobs, 'a');
+      expect((await client.query('SELECT txid_current_if_assigned() AS id')).rows).toEqual([{ id: null }]);
+      await client.query('ROLLBACK');
+      expect((await app.queues.stats(Jobs)).depth).toBe(1);
+    },
+  );
 
   it('takes a password function beside a connection string', async () => {
     await sql.query("CREATE ROLE shop SUPERUSER LOGIN PASSWORD 'token'");

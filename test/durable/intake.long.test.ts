@@ -3,13 +3,16 @@
 import pg from 'pg';
 import { type ClusterRole, createSystem } from 'troupe';
 import { start } from 'troupe/durable';
+import * as entity from 'troupe/entity';
 import { postgres } from 'troupe/postgres';
 import type { Queues, Subscription } from 'troupe/queue';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import * as queue from 'troupe/queue';
+import { instrument } from 'troupe/telemetry';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
-import { DEFINITIONS, Double, Jobs, News, Notify, Sender, Small } from './intake.fixture.ts';
+import { applied, DEFINITIONS, Double, Jobs, News, Notify, Pair, Sender, Small, Sync } from './intake.fixture.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
@@ -23,12 +26,17 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
   }, 120_000);
   afterAll(() => server[Symbol.asyncDispose]());
 
-  async function join(name: string, role: ClusterRole, defaults: '0.3' | '0.4' = '0.4') {
+  async function join(
+    name: string,
+    role: ClusterRole,
+    defaults: '0.3' | '0.4' = '0.4',
+    definitions: object = DEFINITIONS,
+  ) {
     const { connectionString } = server;
     const cluster = postgres({ connectionString, name, role, peerTimeout: 60_000 });
     const system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults, cluster });
     const app = await start(system, {
-      ...DEFINITIONS,
+      ...definitions,
       storage: { postgres: { connectionString, table: name, query_timeout: 60_000 } },
     });
     return { system, queues: app.queues, workflows: app.workflows, [Symbol.asyncDispose]: () => system.drain() };
@@ -64,16 +72,14 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(await web.workflows.result(Double, run)).toBe(42);
   });
 
-  it('keeps an ordered job behind one that was staged beside release 0.3', async () => {
+  it('keeps an ordered job behind one that release 0.3 has staged', async () => {
     await using web = await join('upgraded', 'client');
     await committed((transaction) => web.queues.enqueue(Jobs, 'first', { orderingKey: 'k', transaction }));
     await sql.query("UPDATE upgraded_staged SET type = replace(type, ' direct', '')");
-    await web.queues.enqueue(Jobs, 'unordered');
-    const second = web.queues.enqueue(Jobs, 'second', { orderingKey: 'k', timeout: 60_000 });
+    await using next = await join('upgraded', 'client');
+    await next.queues.enqueue(Jobs, 'second', { orderingKey: 'k' });
     await using worker = await join('upgraded', 'host');
-    await second;
-    const seen = await consumed(worker.queues, Jobs, 3);
-    expect(seen.map(({ payload }) => payload)).toEqual(['unordered', 'first', 'second']);
+    expect((await consumed(worker.queues, Jobs, 2)).map(({ payload }) => payload)).toEqual(['first', 'second']);
   });
 
   it('recognizes a deduplication id in every stage of its message', async () => {
@@ -100,46 +106,78 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect((await a.queues.list()).map(({ depth }) => depth)).toEqual([0, 1, 0, 0]);
   });
 
-  /** Has an entity enqueue `x`, and holds up the save that admits it. Returns a function that lets the save finish. */
-  async function admitSlowly(table: string, { system, queues }: Awaited<ReturnType<typeof join>>) {
-    await sql.query(`SELECT pg_advisory_lock(1);
-      CREATE FUNCTION ${table}_wait() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NEW; END';
-      CREATE TRIGGER wait BEFORE INSERT ON ${table}_items FOR EACH ROW
-        WHEN (NEW.key = '\\x${Buffer.from('#i/x', 'utf16le').swap16().toString('hex')}') EXECUTE FUNCTION ${table}_wait()`);
-    await system.entity(Sender, 'a').ask.sendOnce('x');
-    await until(async () => (await sql.query('SELECT FROM pg_locks WHERE objid = 1 AND NOT granted')).rowCount === 1);
-    return async (): Promise<void> => {
-      await sql.query('SELECT pg_advisory_unlock(1)');
-      await until(async () => (await queues.stats(Jobs)).depth === 1);
-    };
-  }
-
-  it("gives a producer the id of an entity's message that is being saved", async () => {
-    await using worker = await join('race', 'host');
-    const finishSave = await admitSlowly('race', worker);
-    // The save finishes after the producer's first attempt to append.
-    const client = pg.Client.prototype as unknown as { query(config: { text?: string }): Promise<unknown> };
-    const { query } = client;
-    using spy = vi.spyOn(client, 'query');
-    spy.mockImplementation(function (this: unknown, ...args) {
-      const rows = query.apply(this, args);
-      if (!args[0].text?.includes('FROM accepted')) return rows;
-      spy.mockRestore();
-      return rows.finally(finishSave);
-    });
-    const { id, isDuplicate } = await worker.queues.enqueue(Jobs, 'x', { deduplicationId: 'x', timeout: 60_000 });
-    expect(await consumed(worker.queues, Jobs, 1)).toEqual([{ id, payload: 'x' }]);
+  it("counts, orders and deduplicates an entity's jobs while their queue has no host", async () => {
+    await using _senders = await join('entity', 'host', '0.4', { entities: [Sender] });
+    await using web = await join('entity', 'client');
+    const { ask } = web.system.entity(Sender, 'a');
+    await ask.sendOnce('x');
+    await ask.send('first');
+    const telemetry = await instrument(web.system);
+    await until(async () => /^troupe_queue_messages\{.*state="ready".*\} 2/m.test(await telemetry.prometheus()));
+    const { id, isDuplicate } = await web.queues.enqueue(Jobs, 'x', { deduplicationId: 'x' });
+    await web.queues.enqueue(Jobs, 'second', { orderingKey: 'k' });
+    await using worker = await join('entity', 'host');
+    expect(await consumed(worker.queues, Jobs, 3)).toMatchObject([
+      { id, payload: 'x' },
+      { payload: 'first' },
+      { payload: 'second' },
+    ]);
     expect(isDuplicate).toBe(true);
   });
 
-  it('does not wait for an owner that stalls in that save, and finds the message by either id', async () => {
-    await using worker = await join('stall', 'host');
-    const finishSave = await admitSlowly('stall', worker);
-    const { id } = await worker.queues.enqueue(Jobs, 'x', { deduplicationId: 'x', timeout: 60_000 });
-    await finishSave();
-    expect(await worker.queues.get(Jobs, id)).toMatchObject({ payload: 'x' });
-    expect(await worker.queues.cancel(Jobs, id)).toBe('ready');
-    expect((await worker.queues.stats(Jobs)).depth).toBe(0);
+  it('keeps the job of an entity in another store behind a committed one', async () => {
+    await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false, defaults: '0.4' });
+    const storage = { postgres: { connectionString: server.connectionString, table: 'separate' } };
+    const queues = await queue.start(system, { queues: [Jobs], storage });
+    await entity.start(system, { entities: [Sender], storage: 'memory' });
+    await committed((transaction) => queues.enqueue(Jobs, 'first', { orderingKey: 'k', transaction }));
+    await system.entity(Sender, 'a').ask.send('second');
+    expect((await consumed(queues, Jobs, 2)).map(({ payload }) => payload)).toEqual(['first', 'second']);
+  });
+
+  it('gives a run its begin and its events in the order of their commits', async () => {
+    await using _worker = await join('events', 'host');
+    await using web = await join('events', 'client');
+    for (const id of ['a', 'b', 'c']) {
+      await committed((transaction) => web.workflows.begin(Pair, undefined, { id, transaction }));
+      await web.system.entity(Sender, id).ask.notify(id);
+      await web.workflows.send(Pair, id, 'next', 'handle');
+      expect(await web.workflows.result(Pair, id)).toEqual(['entity', 'handle']);
+    }
+  });
+
+  it('starts the runs of one concurrency key in order, however they were begun', async () => {
+    await using web = await join('slots', 'client');
+    for (const change of range(10)) await web.workflows.begin(Sync, change);
+    await using _worker = await join('slots', 'host');
+    await web.system.entity(Sender, 'a').ask.sync(10);
+    await committed((transaction) => web.workflows.begin(Sync, 11, { transaction }));
+    await web.workflows.run(Sync, 12);
+    expect(applied.splice(0)).toEqual(range(13));
+  });
+
+  it('delivers the messages of other runs while one cannot be read', async () => {
+    await using worker = await join('damaged', 'host');
+    const id = ['workflow:Double', 'bad'].map((text) => Buffer.from(text, 'utf16le').swap16());
+    await sql.query("INSERT INTO damaged VALUES ($1, $2, 0, 'nonsense')", id);
+    for (const id of ['bad', 'good'])
+      await committed((transaction) => worker.workflows.begin(Double, 1, { id, transaction }));
+    expect(await worker.workflows.result(Double, 'good')).toBe(2);
+    await until(async () => JSON.stringify(await worker.system.health()).includes('not being delivered'));
+    await sql.query('DELETE FROM damaged WHERE type = $1 AND key = $2', id);
+    expect(await worker.workflows.result(Double, 'bad')).toBe(2);
+  });
+
+  it('counts a deduplication window from the enqueue, although no host has read the job', async () => {
+    await using web = await join('window', 'client');
+    const options = { deduplicationId: 'z' };
+    for (const _ of range(2)) {
+      await committed((transaction) => web.queues.enqueue(Small, 'a', { ...options, transaction }));
+      await sql.query('SELECT pg_sleep(0.02)');
+    }
+    await until(async () => !(await web.queues.enqueue(Small, 'a', options)).isDuplicate);
+    await using worker = await join('window', 'host');
+    expect((await worker.queues.stats(Small)).depth).toBe(3);
   });
 
   it.each(['0.3', '0.4'] as const)(
@@ -203,6 +241,17 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(seen.toSorted((a, b) => a - b)).toEqual(range(400));
   });
 
+  it('fetches no more jobs than its concurrency under the defaults of 0.3 (prefetchesJobs)', async () => {
+    await using worker = await join('exact', 'host', '0.3');
+    const { queues } = worker;
+    await Promise.all(range(400).map((n) => queues.enqueue(Jobs, `${n}`)));
+    const counts: Promise<number>[] = [];
+    const sample = () => counts.push(queues.stats(Jobs).then(({ active }) => active));
+    queues.consume(Jobs, ({ payload }) => Number(payload) % 20 || sample(), { concurrency: 8 });
+    await until(() => counts.length === 20);
+    expect(Math.max(...(await Promise.all(counts)))).toBeLessThanOrEqual(8);
+  });
+
   it('keeps the order of prefetched messages after its thread was blocked', async () => {
     await using worker = await join('blocked', 'host');
     const { queues } = worker;
@@ -251,7 +300,7 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
   });
 
   it.each(['0.3', '0.4'] as const)(
-    "lets nothing overtake a committed job, under the defaults '%s'",
+    "lets nothing overtake a committed job, under the defaults '%s' (messageIdsFromClock)",
     async (defaults) => {
       const name = `order_${defaults.at(-1)}`;
       await using worker = await join(name, 'host', defaults);

@@ -13,7 +13,7 @@ const PATIENT = { timeout: 20_000 };
 const HOUR = 3_600_000;
 const RAFT = { nodes: ['main'] };
 const newSystem = (logs: Logged[] = []): Promise<System> =>
-  createSystem({ logger: recordingLogger(logs), askTimeout: 20_000 });
+  createSystem({ defaults: '0.4', logger: recordingLogger(logs), askTimeout: 20_000 });
 
 test.each([
   ['directories', {}],
@@ -58,7 +58,10 @@ test.each([
 ] as const)('under the defaults %s, the id of a lost message cancels a new one: %s', async (defaults, repeats) => {
   const restore = join(testDirectory(), 'backup');
   const logs: Logged[] = [];
-  await using system = await createSystem({ logger: recordingLogger(logs), ...(defaults && { defaults }) });
+  await using system = await createSystem({
+    logger: recordingLogger(logs),
+    ...(defaults && { defaults }),
+  });
   const before = await start(system, { ...SHOP, storage: { directory: testDirectory() } });
   await before.backup(restore);
   const lost = await before.queues.enqueue(Emails, 'lost', PATIENT);

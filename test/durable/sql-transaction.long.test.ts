@@ -23,18 +23,17 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     void pool.end();
     await server[Symbol.asyncDispose]();
   });
-  const quiet = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
+  const quiet = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000, defaults: '0.4' } as const;
   const storageOf = (table: string) => ({
     postgres: { connectionString: server.connectionString, table, query_timeout: 60_000 },
   });
-  const relayed = (table: string) =>
-    until(async () => (await pool.query(`SELECT FROM ${table}_staged`)).rowCount === 0);
+  const taken = (table: string) => until(async () => (await pool.query(`SELECT FROM ${table}_staged`)).rowCount === 0);
   async function begin() {
     const transaction = (await pool.connect()).on('error', () => {});
     await transaction.query('BEGIN; SET LOCAL search_path = elsewhere');
     return { transaction, end: (verb: string) => transaction.query(verb).finally(() => transaction.release()) };
   }
-  /** Consumes up to a last message, which follows all earlier ones through the relay. */
+  /** Consumes up to a last message, which follows all earlier ones. */
   async function received(queues: queue.Queues): Promise<string[]> {
     const { transaction, end } = await begin();
     await queues.enqueue(Emails, 'last', { transaction });
@@ -46,7 +45,7 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
   }
 
   it("rejects a client outside a transaction under the defaults '0.4', and stores nothing", async () => {
-    await using system = await createSystem({ ...quiet, defaults: '0.4' });
+    await using system = await createSystem(quiet);
     await using app = await start(system, { ...SHOP, storage: storageOf('outside') });
     const error = { code: 'TROUPE_OPTION_INVALID', message: expect.stringContaining('BEGIN') };
     const transaction = await pool.connect();
@@ -62,9 +61,21 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     expect(await received(app.queues)).toEqual(['a', 'b']);
   });
 
+  it('accepts such a client, and a second system, under the defaults of 0.3 (requiresOpenTransaction, rejectsSharedTables)', async () => {
+    const options = { queues: [Emails], storage: storageOf('lenient') };
+    await using first = await createSystem({ ...quiet, defaults: '0.3' });
+    const queues = await queue.start(first, options);
+    {
+      await using second = await createSystem({ ...quiet, defaults: '0.3' });
+      const [other, transaction] = [await queue.start(second, options), await pool.connect()];
+      await other.enqueue(Emails, 'outside', { transaction }).finally(() => transaction.release());
+    }
+    expect(await received(queues)).toEqual(['outside']);
+  });
+
   it("stays with the running system under the defaults '0.4', because a second one cannot start", async () => {
-    await using first = await createSystem({ ...quiet, defaults: '0.4' });
-    await using second = await createSystem({ ...quiet, defaults: '0.4' });
+    await using first = await createSystem(quiet);
+    await using second = await createSystem(quiet);
     const options = { ...SHOP, storage: storageOf('shared') };
     const app = await start(first, options);
     const epochs = async () => (await pool.query('SELECT sum(epoch) FROM shared_shards')).rows;
@@ -93,9 +104,8 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
       await app.queues.enqueue(Emails, id, { transaction });
       expect(await app.workflows.begin(Order, 3_600_000, { id, transaction })).toBe(id);
     }
-    const unawaited = app.queues.enqueue(Emails, 'unawaited', { transaction: open.undone.transaction });
-    await Promise.all([unawaited, open.undone.end('ROLLBACK'), open.fast.end('COMMIT')]);
-    await relayed('commits');
+    await Promise.all([open.undone.end('ROLLBACK'), open.fast.end('COMMIT')]);
+    await taken('commits');
     await open.slow.end('COMMIT');
     expect(await received(app.queues)).toEqual(['fast', 'slow']);
     const ids = async () => (await app.workflows.list({ workflow: Order })).map(({ id }) => id);
@@ -139,7 +149,7 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     expect(await received(queues)).toEqual([]);
   });
 
-  it('delivers each message once and in order, across a stop between forwarding and deleting', async () => {
+  it('delivers each message once and in order, after a stop during which rows could not be deleted', async () => {
     const options = { queues: [Emails], storage: storageOf('once') };
     const payloads = Array.from({ length: 300 }, (_, index) => `${index}`.padEnd(index % 70 === 69 ? 200_000 : 0));
     {
@@ -165,7 +175,7 @@ describe.skipIf(!hasPostgres)("the application's own transaction (needs postgres
     await server.kill();
     await server.restart();
     await clerk.ask.enqueue(server.connectionString);
-    await relayed('threads');
+    await taken('threads');
     expect(await received(queues)).toEqual(['1', '2']);
   });
 

@@ -23,28 +23,27 @@ export {
   type StepId,
   unpack,
 } from './data/record.ts';
+export { messageOfStaged, noteKey, noteOf, type StagedMessage } from './data/staged-message.ts';
 export { decodeValue } from './data/values.ts';
 export type { EntityType } from './definition/define-entity.ts';
 export { isTroupeFailure } from './delivery/blame.ts';
 export { Marks, senderOf } from './delivery/marks.ts';
 export { AFTER } from './delivery/request-order.ts';
 export { DEFAULT_NAMES, NAMESPACES, partOf, qualified } from './namespaces.ts';
-export { shardOfId } from './routing/placement.ts';
+export { REQUIRED, shardOfId } from './routing/placement.ts';
 export type { Delivery } from './routing/protocol.ts';
 export { routerFor } from './routing/router.ts';
 export type { StreamReader } from './routing/stream-reader.ts';
 export {
+  askEntity,
   callStaging,
   expectItems,
   hasIntake,
-  isRelayed,
-  peekInbox,
   prepareIntakes,
   waitsForHost,
   whileHosted,
 } from './service/intake.ts';
 export { tryEntity, unsentMessages } from './service/preflight.ts';
-export type { MovedBacklog } from './service/restored-messages.ts';
 export { type Part, RUNTIME_OPTIONS, startRuntime } from './service/runtime.ts';
 export {
   decodeSaved,
@@ -54,11 +53,11 @@ export {
   stagedMessages,
 } from './service/saved-entities.ts';
 export { readStates } from './service/saved-states.ts';
-export { askOrStage, tellInTransaction, untilRelayed } from './service/staged-messages.ts';
+export { askOrStage, followStaged, tellInTransaction } from './service/staged-messages.ts';
 export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
 export { classifyStates } from './service/stored-definitions.ts';
-export { messageOfStaged, type StagedMessage } from './sharding/relay-entity.ts';
+export { CoordinatorLink } from './sharding/coordinator-link.ts';
 export { ShardHost } from './sharding/shard-host.ts';
 export { EntityTables } from './store/entity-tables.ts';
 export { identifyBeforeClaim } from './store/identity.ts';
@@ -69,7 +68,6 @@ export {
   INTAKE_MARKER,
   INTAKE_PREFIX,
   type IntakeBatch,
-  type IntakeNote,
 } from './store/postgres-intake.ts';
 export { backUpReader } from './store/transfer/offline-backup.ts';
 export { type DataSource, openReader } from './store/transfer/open-reader.ts';

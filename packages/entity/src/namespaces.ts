@@ -41,9 +41,6 @@ export const qualified = (namespace: Namespace, name: string): string =>
 export const namespaceOf = (type: string): Namespace =>
   type.startsWith('workflow:') ? 'workflow' : type.startsWith('queue:') ? 'queue' : 'entity';
 
-/** The name of the entities that deliver staged messages. */
-export const RELAY_NAME = 'troupe.relay';
-
 type Part<T> = new (kernel: BareKernel, namespace: Namespace) => T;
 
 class Parts {

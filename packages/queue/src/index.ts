@@ -2,10 +2,9 @@ export type { SqlTransaction } from '@troupe/entity/extension';
 export type { RetryOptions } from '@troupe/service-kit/internal';
 export type { ConsumeOptions, Consumer } from './client/consumer.ts';
 export type { DeliveredMessage, Message } from './client/delivery.ts';
-export type { Enqueued } from './client/producer.ts';
 export type { DeadLetter, StoredMessage } from './client/stored-message.ts';
 export type { MessageState } from './data/format.ts';
-export type { MessageOptions } from './data/new-message.ts';
+export type { Enqueued, MessageOptions } from './data/new-message.ts';
 export type { StoredError } from './data/stored-error.ts';
 export {
   type AdmissionOptions,

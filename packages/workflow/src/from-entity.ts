@@ -9,14 +9,14 @@ import { encode, mustBeId, mustBeName } from './limits.ts';
 import { runRef } from './run-state.ts';
 
 /**
- * Starts a run if, and only if, the handler's changes are saved. If the id is in use with another input, the run is not
+ * Starts a run if, and only if, the handler's changes are saved. If the id is in use, the run is not
  * changed and a warning is logged.
  *
  * @param ctx The `ctx` of a running handler of a durable entity.
  * @throws TROUPE_ENTITY_READ_ONLY, TROUPE_OPTION_INVALID, TROUPE_VALUE_REFUSED, TROUPE_WORKFLOW_TOO_LARGE
  * @example
  * ```ts
- * beginWorkflow(ctx, Order, { items: state.items.splice(0) }, { id: `${ctx.key}-${++state.orders}` });
+ * beginWorkflow(ctx, Order, { items: state.items.splice(0) }, { id: crypto.randomUUID() });
  * ```
  */
 export function beginWorkflow<Input>(

@@ -1,10 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
 import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
-import { askOrStage, tellInTransaction, untilRelayed } from '@troupe/entity/internal';
+import { askOrStage, followStaged, tellInTransaction } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
@@ -15,7 +14,7 @@ import {
 } from '@troupe/service-kit';
 import { type BeginOptions, limitsOf, type SendOptions } from './call-options.ts';
 import { deleteRun } from './deletion.ts';
-import { nameOf, unknownWorkflow, workflowError } from './errors.ts';
+import { nameOf, unknownWorkflow } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
 import { consistentPrefix, entriesOf, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
@@ -153,7 +152,6 @@ export class Workflows extends EntityServiceHandle {
   ): AsyncGenerator<RunInfo<Output>, void> {
     checkRequestOptions('workflows.watch', options);
     const [name, ref, { host }] = [this.#nameOf(workflow), this.#ref(workflow, id), this.#lifetime];
-    this.#mustBeUpgraded('watch a run');
     const startedAt = host.now();
     let reader: RunReader | undefined;
     const read = async () => {
@@ -239,16 +237,13 @@ export class Workflows extends EntityServiceHandle {
     const limits = limitsOf('workflows.send', options, ['requestId', 'begin']);
     mustBeName('the name of an event', name);
     const { begin, ...others } = options;
-    if (begin !== undefined) {
-      mustHaveOnly('begin', begin, ['input']);
-      this.#mustBeUpgraded('begin a run with an event');
-    }
+    if (begin !== undefined) mustHaveOnly('begin', begin, ['input']);
     const event = {
       name,
       value: encode(`the event '${name}'`, payload),
       ...(begin && { input: encode('the input of a run', begin.input) }),
     };
-    await this.#onRun(workflow, id, options, () => this.#ref(workflow, id).ask.event(event, { ...others, ...limits }));
+    await this.#inOrder(workflow, id, limits, (ask) => ask.event(event, { ...others, ...limits }));
   }
 
   /**
@@ -257,9 +252,8 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, or TROUPE_WORKFLOW_FINISHED if the run has completed
    */
   async cancel(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<void> {
-    await this.#onRun(workflow, id, options, () =>
-      this.#ref(workflow, id).ask.cancel(undefined, limitsOf('workflows.cancel', options)),
-    );
+    const limits = limitsOf('workflows.cancel', options);
+    await this.#inOrder(workflow, id, limits, (ask) => ask.cancel(undefined, limits));
   }
 
   /**
@@ -268,9 +262,8 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, or TROUPE_WORKFLOW_FINISHED if the run has completed
    */
   async terminate(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<void> {
-    await this.#onRun(workflow, id, options, () =>
-      this.#ref(workflow, id).ask.terminate(undefined, limitsOf('workflows.terminate', options)),
-    );
+    const limits = limitsOf('workflows.terminate', options);
+    await this.#inOrder(workflow, id, limits, (ask) => ask.terminate(undefined, limits));
   }
 
   /**
@@ -281,9 +274,8 @@ export class Workflows extends EntityServiceHandle {
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND
    */
   async retry(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<boolean> {
-    return await this.#onRun(workflow, id, options, () =>
-      this.#ref(workflow, id).ask.retry(undefined, limitsOf('workflows.retry', options)),
-    );
+    const limits = limitsOf('workflows.retry', options);
+    return await this.#inOrder(workflow, id, limits, (ask) => ask.retry(undefined, limits));
   }
 
   /**
@@ -297,7 +289,6 @@ export class Workflows extends EntityServiceHandle {
     this.#mustBeOpen();
     mustBeId(id);
     const [name, limits] = [this.#nameOf(workflow), limitsOf('workflows.delete', options)];
-    this.#mustBeUpgraded('delete a run', '0.4');
     return await deleteRun(this.#lifetime.host, this.#kernel, { workflow: name, id }, limits);
   }
 
@@ -339,7 +330,19 @@ export class Workflows extends EntityServiceHandle {
     return all.map((schedule) => ({ ...schedule, input: this.#decode(schedule.input) as never }));
   }
 
-  /** Repeats a call that finds no run, because a committed SQL transaction may have begun it. */
+  /** Changes a run after the begin and the events that have been committed for it. */
+  #inOrder<T>(
+    workflow: AnyWorkflow | string,
+    key: string,
+    limits: RequestOptions,
+    call: (ask: EntityRef<RunProtocol>['ask']) => Promise<T>,
+  ): Promise<T> {
+    const { ask } = this.#ref(workflow, key);
+    const earlier = followStaged(this.#lifetime.host.owner, { type: typeOf(this.#nameOf(workflow)), key }, limits);
+    return earlier === undefined ? call(ask) : earlier.then(() => call(ask));
+  }
+
+  /** Repeats a read that finds no run, because its begin may be staged. */
   async #onRun<T>(
     workflow: AnyWorkflow | string,
     id: string,
@@ -349,7 +352,7 @@ export class Workflows extends EntityServiceHandle {
     try {
       return await call();
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_WORKFLOW_NOT_FOUND') || !(await this.#untilRelayed(workflow, id, limits)))
+      if (!isTroupeError(error, 'TROUPE_WORKFLOW_NOT_FOUND') || !(await this.#untilHandled(workflow, id, limits)))
         throw error;
       return await call();
     }
@@ -358,40 +361,29 @@ export class Workflows extends EntityServiceHandle {
   async #stateOf(workflow: AnyWorkflow | string, id: string, limits: RequestOptions): Promise<RunState> {
     const { ask } = this.#ref(workflow, id);
     const state = await ask.get(undefined, limits);
-    return state.turns === 0 && (await this.#untilRelayed(workflow, id, limits))
+    return state.turns === 0 && (await this.#untilHandled(workflow, id, limits))
       ? await ask.get(undefined, limits)
       : state;
   }
 
-  #untilRelayed(
+  async #untilHandled(
     workflow: AnyWorkflow | string,
     key: string,
     { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
   ): Promise<boolean> {
-    return untilRelayed(
-      this.#lifetime,
-      { type: typeOf(this.#nameOf(workflow)), key },
-      { timeout, ...(signal && { signal }) },
-    );
+    const run = { type: typeOf(this.#nameOf(workflow)), key };
+    const earlier = followStaged(this.#lifetime.host.owner, run, { timeout, ...(signal && { signal }) }, true);
+    return (await earlier?.then(() => true)) ?? false;
   }
 
   #schedules(workflow: AnyWorkflow | string): EntityRef<ScheduleProtocol>['ask'] {
     this.#mustBeOpen();
-    this.#mustBeUpgraded('use schedules');
     return Schedules.refOn(this.#kernel as never, this.#nameOf(workflow)).ask;
   }
 
   #describe<Output>(workflow: string, id: string, state: RunState, output: Uint8Array | undefined): RunInfo<Output> {
     const info = describeRun(workflow, id, state, (output && this.#decode(output)) as Output);
     return state.progress === undefined ? info : { ...info, progress: this.#decode(state.progress) };
-  }
-
-  #mustBeUpgraded(action: string, release: '0.3' | '0.4' = '0.3'): void {
-    if (clusterSupports(this.#kernel, release)) return;
-    throw workflowError(
-      'TROUPE_WORKFLOW_FEATURE_UNAVAILABLE',
-      `Cannot ${action} while the cluster has a process older than Troupe ${release}. Finish the upgrade.`,
-    );
   }
 
   #mustBeOpen(): void {

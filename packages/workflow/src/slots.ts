@@ -8,6 +8,7 @@ import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
 import type { EntityContext, EntityDefinition } from '@troupe/entity';
 import { defineEntityIn, hasOutboxRoom, kernelOf, tellReliably } from '@troupe/entity/extension';
+import type { EntityType } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { storeError } from './errors.ts';
 import { payloadOf, type Turn } from './history.ts';
@@ -142,6 +143,26 @@ export function takeSlots(run: Run, turns: readonly Turn[]): boolean {
   state.slots = { keys, held: 0 };
   acquireNext(run);
   return false;
+}
+
+/** Returns the hook with which staged runs ask for their first slot in the order in which they were begun. */
+export function startOrder({ limit, limitPerKey, keyOf }: Definition): Pick<EntityType['hooks'], 'orderOf'> {
+  if (Math.min(limit, limitPerKey) === Infinity) return {};
+  return {
+    orderOf(kind, payload, decode) {
+      if (kind !== 'begin') return undefined;
+      if (limitPerKey === Infinity) return { name: 'all', width: limit };
+      try {
+        return {
+          name: `key ${keyOf?.(decode((payload as { input: Uint8Array }).input) as never)}`,
+          width: limitPerKey,
+        };
+      } catch {
+        // The run is parked with this error.
+        return undefined;
+      }
+    },
+  };
 }
 
 export function acquireNext({ state: { slots, startedAt, heldAbove = [] }, ctx, definition }: Run): void {

@@ -17,8 +17,8 @@ const TIMEOUT = 9_000;
 const TIMED_OUT = 'TROUPE_QUEUE_HANDLER_TIMEOUT';
 const ATTEMPTS = 2;
 const LOST_CALLS_MAX = 4;
-/** A consumer that must not take a suspect asks again after this time. */
-const SUSPECT_POLL = 250;
+/** A generous bound on the time until a consumer that must not take a suspect asks again. */
+const SUSPECT_WAIT = 2_000;
 
 const OPTIONS = {
   retry: { attempts: ATTEMPTS, backoff: { min: BACKOFF, max: BACKOFF, jitter: 0 } },
@@ -133,7 +133,7 @@ export class DeliveryLedger<C extends Slots = Slots> {
     const isThrottled = this.#starts.filter((time) => time > now - per - 2 * SLACK).length >= max;
     const hasSuspect = this.inState('waiting').some(({ crashes }) => crashes >= SUSPECT_CRASHES);
     const isLate = ({ due }: Job): boolean =>
-      now > Math.max(due[1], this.busyUntil) + (hasSuspect ? 2 * SUSPECT_POLL + per : 0);
+      now > Math.max(due[1], this.busyUntil) + (hasSuspect ? SUSPECT_WAIT + per : 0);
     this.#run.expect(
       `the jobs that a free consumer has left at ${now}`,
       isThrottled ? [] : this.#deliverable.filter(isLate),

@@ -2,6 +2,7 @@
  * A client and a host submit jobs and runs on PostgreSQL through handles, entities and SQL transactions. The host goes
  * away, statements fail, an earlier release joins, and waiting work moves to another store. It needs `pg` and PGlite.
  */
+import { FEATURE_LEVEL } from '@troupe/actors/internal';
 import { inspect, type StartOptions, start } from '@troupe/durable';
 import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
@@ -14,8 +15,8 @@ import { redrawThresholds } from '../thresholds.ts';
 import { DEFINITIONS, Echo, Jobs, MAX_DEPTH, type Member, type Path, Small, StagedWork } from './staged-work.ts';
 
 const [CLIENT, HOST, COPY] = ['a', 'b', 'c'] as const;
-/** The time in which a consumer gets a job whose queue was notified, and one that a poll must find. */
-const LATENCY = { notified: 200, polled: 900 } as const;
+/** A generous bound on the time in which a consumer gets a committed job. */
+const LATENCY = 2_000;
 const UNAVAILABLE = 'TROUPE_ENTITY_STORE_UNAVAILABLE';
 const THRESHOLDS = /^queue\.(intake|admission)|^entity\.(postgres-(intake|staging)|restored|staged)/;
 const DISK_FULL = { code: '53100', severity: 'ERROR' };
@@ -50,7 +51,6 @@ class IntakeModel implements Model<Member> {
   #lastPublished: string | undefined;
   #copy: StartOptions['storage'] = 'memory';
   #defaults: '0.3' | '0.4' = '0.4';
-  /** If the first start is beside an earlier release, it does not create the records of the queues. */
   #isMixed: boolean;
   #pollerWarnings = 0;
 
@@ -62,8 +62,6 @@ class IntakeModel implements Model<Member> {
 
   expectsLog(text: string): boolean {
     if (text.includes('were not delivered')) this.#pollerWarnings++;
-    // A small inbox rejects an entity's jobs while they wait for the relay.
-    if (text.includes('will be resent')) return true;
     return /conflicting id|failed on request|defaults|Calls are waiting|still reading earlier/.test(text);
   }
 
@@ -80,8 +78,10 @@ class IntakeModel implements Model<Member> {
       nodes: 'inline',
       ...(name !== COPY && { cluster: nats(member) }),
     });
-    // This is all that the services see of a process with release 0.3.
-    Object.defineProperty(system.kernel.nodes.remote ?? {}, 'featureLevel', { get: () => (this.#isMixed ? 1 : 2) });
+    // This is all that the services see of a process of the previous release.
+    Object.defineProperty(system.kernel.nodes.remote ?? {}, 'featureLevel', {
+      get: () => FEATURE_LEVEL - Number(this.#isMixed),
+    });
     const storage = name === COPY ? this.#copy : { postgres: this.#link.connection };
     return { system, app: await start(system, { ...DEFINITIONS, storage }) };
   }
@@ -96,8 +96,8 @@ class IntakeModel implements Model<Member> {
 
   async finish(): Promise<void> {
     const [run, link] = [this.#run, this.#link];
-    await this.#drain(LATENCY.polled);
-    await run.world.sleep(LATENCY.polled);
+    await this.#drain(LATENCY);
+    await run.world.sleep(LATENCY);
     const notes = `SELECT FROM troupe_durable_items WHERE substr(key, 1, 4) = ${storedText('#j')}`;
     run.expect(
       'the staged rows and notes that are left',
@@ -108,7 +108,7 @@ class IntakeModel implements Model<Member> {
     await run.world.sleep(1_000);
     run.expect('the surplus statements of an idle second', Math.max(0, link.statements - before - 20), 0);
     for (const process of this.processes) await this.#in(process, ({ app }) => app.close());
-    await run.world.sleep(LATENCY.polled);
+    await run.world.sleep(LATENCY);
     run.expect('the connections of closed services', link.clients.size, 0);
   }
 
@@ -144,7 +144,7 @@ class IntakeModel implements Model<Member> {
     for (let count = 0; count < 3; count++) await this.#send(run.deal('path', ['handle', 'transaction']));
     if (work.hasHost && run.deal('from an entity', [false, true])) {
       await this.#send('entity');
-      await this.#drain(5_000);
+      await this.#send('handle');
       await run.call<Member>('race', (member) => work.race(member));
     }
     await run.call<Member>('verify', (member) => work.verifyJobs(member));
@@ -171,11 +171,11 @@ class IntakeModel implements Model<Member> {
     await this.#in(CLIENT, ({ app }) =>
       Promise.all(burst.map(({ payload, options }) => app.queues.enqueue(Jobs, payload, options))),
     );
-    await this.#drain(LATENCY.polled, async () => {
+    await this.#drain(LATENCY, async () => {
       for (const process of [CLIENT, HOST])
         for (const path of ['handle', 'transaction'] as const) {
           await this.#enqueue(process, path);
-          await work.untilConsumed(process === CLIENT && path === 'transaction' ? LATENCY.polled : LATENCY.notified);
+          await work.untilConsumed(LATENCY);
         }
     });
   }
@@ -257,21 +257,22 @@ class IntakeModel implements Model<Member> {
   async #failPoller(): Promise<void> {
     const [run, work] = [this.#run, this.#work];
     const { payload, options } = work.add();
+    const id = `stuck ${run.nextId()}`;
     this.#pollerWarnings = 0;
-    this.#link.fault = { statement: /DELETE FROM \S+_staged/, error: DISK_FULL, times: Infinity };
+    this.#link.fault = { statement: /moved AS|AS oldest/, error: DISK_FULL, times: Infinity };
     await this.#in(HOST, ({ app }) =>
       work.transact(async (transaction) => {
         await app.queues.enqueue(Jobs, payload, { ...options, transaction });
-        work.runs.set(await app.workflows.begin(Echo, payload, { transaction }), payload);
+        work.runs.set(await app.workflows.begin(Echo, payload, { id, transaction }), payload);
       }),
     );
     const wait = await this.#in(CLIENT, ({ app }) =>
-      app.workflows.result(Echo, 'absent', { timeout: 400 }).catch(codeOf),
+      app.workflows.result(Echo, id, { timeout: LATENCY }).catch(codeOf),
     );
     await this.#verifyHealth(HOST, ['Echo', 'Jobs']);
     run.expect('a wait for stuck rows, and the warnings', [wait, this.#pollerWarnings], ['TROUPE_SERVICE_TIMEOUT', 2]);
     this.#link.fault = undefined;
-    await Promise.all([this.#drain(LATENCY.polled), this.#verifyRuns()]);
+    await Promise.all([this.#drain(LATENCY), this.#verifyRuns()]);
     await this.#verifyHealth(HOST, []);
   }
 
@@ -319,7 +320,7 @@ class IntakeModel implements Model<Member> {
 
   async #withoutHost(): Promise<void> {
     const [run, work] = [this.#run, this.#work];
-    await this.#drain(LATENCY.polled);
+    await this.#drain(LATENCY);
     // These calls find the host while it stops.
     await Promise.all([
       this.#setHost(false),
@@ -344,11 +345,9 @@ class IntakeModel implements Model<Member> {
     });
     await this.#move();
     this.#isMixed = sequel === 'mixed';
-    if (this.#isMixed) await run.world.sleep(2_100).then(() => this.#verifyHealth(CLIENT, ['Jobs']));
-    this.#link.hold = { statement: /WITH lease/, until: () => run.world.sleep(200) };
+    this.#link.hold = { statement: /AS oldest/, until: () => run.world.sleep(200) };
     await this.#setHost(true);
     await Promise.all([this.#verifyRuns(), this.#drain(5_000)]);
-    if (this.#isMixed) await this.#upgrade();
   }
 
   /** Restores a backup elsewhere. It must have all the waiting work, ahead of any new job. */
@@ -379,53 +378,23 @@ class IntakeModel implements Model<Member> {
     await run.world.stop(COPY);
   }
 
-  /** Producers ask the owner, and transactions pass through the relay. */
+  /** The last process of the previous release leaves while jobs and runs are waiting. */
   async #mixed(): Promise<void> {
-    await this.#drain(LATENCY.polled);
+    const [run, work] = [this.#run, this.#work];
     this.#isMixed = true;
-    for (const path of ['handle', 'transaction', 'transaction'] as const) await this.#send(path);
-    await this.#upgrade();
-  }
-
-  /** The last earlier release leaves while a job is in the staging table, in the relay or in the queue's inbox. */
-  async #upgrade(): Promise<void> {
-    const [run, work, link] = [this.#run, this.#work, this.#link];
-    const isSlow = run.deal('the queue is slow', [true, false]);
-    if (isSlow) {
-      await this.#drain(5_000);
-      link.fault = { statement: /AS wanted \(name/, error: DISK_FULL, times: Infinity };
-    }
+    await this.#submit();
+    for (let count = 0; count < 3; count++) await run.call<Member>('begin', (member) => work.begin(member));
     await this.#enqueue(CLIENT, 'transaction');
-    await run.world.sleep(isSlow ? 2_000 : run.choose('time until the upgrade', 600));
-    [this.#isMixed, link.fault] = [false, undefined];
-    if (run.oneIn(2, 'transaction first')) await this.#enqueue(CLIENT, 'transaction');
-    if (!isSlow && run.oneIn(2, 'read first')) await this.#in(CLIENT, (member) => work.verifyJobs(member));
+    await run.world.sleep(run.choose('time until the upgrade', 600));
+    this.#isMixed = false;
     await this.#enqueue(CLIENT, 'handle');
-    await this.#drain(5_000);
-    await this.#commitLate();
-  }
-
-  /** A transaction that began beside an earlier release commits. An entity's later jobs may fill the queue's inbox. */
-  async #commitLate(): Promise<void> {
-    const work = this.#work;
-    // Elsewhere, a small inbox would delay duplicates beyond their window.
-    redrawThresholds(this.#run, /^entity\.inbox|^queue\.intake/);
-    await this.#in(CLIENT, async (member) => {
-      await work.transact(async (transaction) => {
-        this.#isMixed = true;
-        for (const { payload, options } of this.#run.several(4, () => work.add()))
-          await member.app.queues.enqueue(Jobs, payload, { ...options, transaction });
-        this.#isMixed = false;
-      });
-      await work.sendNew(member);
-    });
-    await this.#drain(10_000);
+    await Promise.all([this.#verifyRuns(), this.#drain(LATENCY)]);
   }
 
   /** With the defaults of 0.3, new work waits for a host. */
   async #olderDefaults(): Promise<void> {
     const run = this.#run;
-    await this.#drain(LATENCY.polled);
+    await this.#drain(LATENCY);
     await this.#setHost(false);
     this.#defaults = '0.3';
     await run.world.restart(CLIENT);
@@ -439,7 +408,7 @@ class IntakeModel implements Model<Member> {
     await this.#setHost(true);
     await this.#submit();
     await this.#misuse();
-    await this.#drain(LATENCY.polled);
+    await this.#drain(LATENCY);
     this.#defaults = '0.4';
     for (const process of this.processes) await run.world.restart(process);
   }

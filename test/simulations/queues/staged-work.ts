@@ -108,27 +108,17 @@ export class StagedWork {
     }
   }
 
-  /** Sends jobs from an entity that may wait for longer than the deduplication window, so none is a duplicate. */
-  async sendNew({ system }: Member): Promise<void> {
-    const run = this.#run;
-    const draw = () => run.pick('options', [{}, undefined, { orderingKey: 'k', deduplicationId: `${run.nextId()}` }]);
-    await system.entity(Sender, '').ask.submit([...run.several(6, () => this.add(draw())), this.add()]);
-  }
-
   /** Sends one job from an entity and through a handle at about the same time. Either may be the duplicate. */
   async race({ system, app }: Member): Promise<void> {
     const job = this.add({ deduplicationId: `race ${this.#run.nextId()}` });
-    const { world } = this.#run;
-    // The owner has then reserved the deduplication id, but not saved the job.
-    this.#link.hold = { statement: /unnest\(ARRAY/, until: () => world.sleep(60) };
-    await system.entity(Sender, '').ask.submit([job]);
-    if (this.#run.deal('reserved first', [true, false])) while (this.#link.hold) await world.sleep(10);
+    const sent = system.entity(Sender, '').ask.submit([job]);
     const calls = [0, 8, 16].map((delay) =>
       this.#run.world
         .sleep(delay + this.#run.choose('delay', 12))
         .then(() => app.queues.enqueue(Jobs, job.payload, job.options)),
     );
     for (const { id } of await Promise.all(calls)) this.#run.expect('the id of a duplicate', id, (job.id ??= id));
+    await sent;
   }
 
   /** Waits until all deduplication ids have expired, and uses them again. The queue has not deleted them yet. */

@@ -37,6 +37,12 @@ export interface EntityHooks<S> {
   versionOf?(state: S): number;
   /** @internal Returns the label under which `readStates` finds the entity. */
   indexOf?(state: S): string | undefined;
+  /** @internal Staged messages with the same `name` take effect in order, for `width` entities at a time. */
+  orderOf?(
+    kind: string,
+    payload: unknown,
+    decode: (bytes: Uint8Array) => unknown,
+  ): { name: string; width: number } | undefined;
   /** @internal Keeps the request ids of asks to one handler apart if it returns different strings for them. */
   requestScope?(state: S, payload: unknown): string;
   /** @internal Whether a handler of a service adds work. Only such a handler fails while the store is out of memory. */
@@ -232,7 +238,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
   mustHaveOnly('the hooks of an entity', hooks, [
     'activated',
     'passivated',
-    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'requestScope', 'addsWork']),
+    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'orderOf', 'requestScope', 'addsWork']),
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');

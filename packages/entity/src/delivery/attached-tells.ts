@@ -11,19 +11,27 @@ import { Outgoing } from './outgoing.ts';
 
 type Row = readonly [to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined];
 
+/** A handler with more bytes of tells stages none, because they would not fit in one save. */
+export const STAGED_BYTES_MAX: number = 2 ** 22;
+
 export class AttachedTells {
   bytes = 0;
   private readonly attachments: Attachments;
   /** The unacknowledged messages of each attachment. */
   private readonly messages = new Map<string, Set<Outgoing>>();
   private cached: readonly OutboxRange[] | undefined = undefined;
+  private readonly stages: (to: string) => boolean;
 
-  constructor(attachments: Attachments) {
+  constructor(attachments: Attachments, stages: (to: string) => boolean) {
+    this.stages = stages;
     this.attachments = attachments;
   }
 
   /** Stores the tells of a handler, and resolves with them in the order in which they must be added and sent. */
-  async write(tells: readonly Outgoing[]): Promise<Outgoing[]> {
+  async write(all: readonly Outgoing[]): Promise<Outgoing[]> {
+    const fits = all.reduce((sum, { size }) => sum + size, 0) <= STAGED_BYTES_MAX;
+    const { staged = [], tells } = Object.groupBy(all, ({ to }) => (fits && this.stages(to) ? 'staged' : 'tells'));
+    if (tells === undefined) return staged;
     // A receiver or a shard that is down then leaves few ranges behind.
     const byReceiver = [...Map.groupBy(tells, ({ to }) => to).values()].flat();
     const messages = [...Map.groupBy(byReceiver, ({ to }) => shardOfId(to)).values()].flat();
@@ -32,7 +40,7 @@ export class AttachedTells {
     const rowOf = ({ to, kind, payload, context }: Outgoing): Row => [escapeId(to), kind, payload, context];
     const id = await this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
     for (const [index, message] of messages.entries()) message.position = [id, index];
-    return messages;
+    return messages.concat(staged);
   }
 
   async read(ranges: readonly OutboxRange[]): Promise<Outgoing[]> {

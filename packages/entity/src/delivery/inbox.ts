@@ -5,8 +5,7 @@
  * A message that may have ended its thread is run only after its attempt has been saved. It is then retried with backoff,
  * and finally set aside.
  *
- * A queue postpones a message that must follow those of its relay. To avoid a deadlock, the relay's messages pass a
- * postponed one, and have their own capacity.
+ * A staged row enters the inbox in the save that deletes the row, so it is also applied once.
  */
 
 import { actorError } from '@troupe/actors';
@@ -15,15 +14,29 @@ import { pauseAfter, threshold } from '@troupe/protocol/internal';
 import { memoryFull } from '@troupe/service-kit/internal';
 import { digestOfEncoded } from '../data/payload-digest.ts';
 import type { Extras, InboxRow } from '../data/record.ts';
+import { messageOfStaged, type StagedMessage } from '../data/staged-message.ts';
+import { encodeValue } from '../data/values.ts';
 import { entityError, nameOf } from '../errors.ts';
-import { namespaceOf, qualified, RELAY_NAME } from '../namespaces.ts';
-import { type Delivery, type DurableSend, Outcome, type Receipt, type SetAsideCommand } from '../routing/protocol.ts';
+import { namespaceOf } from '../namespaces.ts';
+import {
+  type Delivery,
+  type DurableSend,
+  Outcome,
+  type Receipt,
+  type SetAsideCommand,
+  type Take,
+} from '../routing/protocol.ts';
+import { routerFor } from '../routing/router.ts';
+import type { StagedId, StagedRow } from '../store/postgres-staging.ts';
+import { until } from '../waiting.ts';
+import { STAGED_BYTES_MAX } from './attached-tells.ts';
 import { Marks, senderOf } from './marks.ts';
 import { RECOVERY_DELAY } from './outbox.ts';
 import { messageSize } from './outgoing.ts';
 import type { Receiver } from './parties.ts';
 import { encodeReply } from './requests.ts';
 import { SetAside } from './set-aside.ts';
+import { isStaged, StagedTells } from './staged-tells.ts';
 import { job, type Work } from './work.ts';
 
 const CAPACITY = { messages: threshold('entity.inbox.capacityMessages', 1_000, [2, 5]), bytes: 2 ** 20 } as const;
@@ -35,15 +48,18 @@ const BLOCKED_DELAY = 10_000;
 /** The delay before a message or a reminder is run again after a failure that was not its own. */
 export const BLAMELESS_DELAY = 1_000;
 
-const QUEUE_RELAYS = `${qualified('queue', RELAY_NAME)}/`;
+/** The longest wait for the effects of staged rows, in milliseconds. */
+const SETTLE_MAX = 5_000;
 
-const isRelay = (sender: string): boolean => sender.startsWith(QUEUE_RELAYS);
-const isAtCapacity = (count: number, bytes: number): boolean =>
-  count >= CAPACITY.messages.value || bytes >= CAPACITY.bytes;
 const sizeOf = ([from, kind, , , payload, context]: InboxRow): number => messageSize(from, kind, payload, context);
 
 export class Inbox {
   marks: Marks | undefined;
+  /** The saver takes these two with the next change. */
+  staged: StagedTells | undefined = undefined;
+  taken: StagedId[] | undefined = undefined;
+  /** Set from the read of staged rows until their deletion is durable. Another read would find them again. */
+  private isTaking = false;
   private readonly activation: Receiver;
   private readonly messages: InboxRow[];
   private readonly suspects: WeakSet<InboxRow>;
@@ -68,11 +84,6 @@ export class Inbox {
     this.setAside = extras.setAside && new SetAside(extras.setAside, activation.optionalCollection());
   }
 
-  /** Returns the payloads of the first messages. */
-  peek(count: number): Uint8Array[] {
-    return this.messages.slice(0, count).map(([, , , , payload]) => payload);
-  }
-
   /** Whether the inbox has no message, not even one that was set aside. */
   get isEmpty(): boolean {
     return this.messages.length === 0 && !this.setAside?.count;
@@ -86,11 +97,6 @@ export class Inbox {
   /** The number of saved attempts of the first message. Attempts are saved only after an interruption. */
   get attempts(): number {
     return this.messages[0]?.[2] ?? 0;
-  }
-
-  /** Whether the first message is from a queue's relay. */
-  get isFirstRelayed(): boolean {
-    return isRelay(this.messages[0]?.[0] ?? '');
   }
 
   /** Accepts a message without waiting for the running handler, unless the inbox is full. */
@@ -121,9 +127,10 @@ export class Inbox {
     this.setAside = undefined;
   }
 
-  /** Lists, retries or discards messages that were set aside. */
-  manage(work: Work, command: SetAsideCommand): void {
+  /** Takes staged rows, or lists, retries or discards messages that were set aside. */
+  manage(work: Work, command: SetAsideCommand | Take): void {
     const { activation } = this;
+    if (command.op === 'take') return activation.read(work, command.op, () => this.take(command));
     if (command.op !== 'list') return activation.enqueue(job(() => this.resolve(work, command), work.answer));
     const run = (): unknown => this.setAside?.list(activation.key, command.after, activation.surroundings.refs) ?? [];
     activation.read(work, 'setAside', run);
@@ -142,16 +149,49 @@ export class Inbox {
   }
 
   private get isFull(): boolean {
-    return isAtCapacity(this.messages.length, this.bytes);
+    return this.messages.length >= CAPACITY.messages.value || this.bytes >= CAPACITY.bytes;
   }
 
-  private isFullFor(sender: string): boolean {
-    if (!this.isFull || !isRelay(sender)) return this.isFull;
-    const relayed = this.messages.filter(([from]) => isRelay(from));
-    return isAtCapacity(
-      relayed.length,
-      relayed.reduce((sum, row) => sum + sizeOf(row), 0),
-    );
+  private async take({ ids, until: goal, isRepeated }: Take): Promise<boolean> {
+    const { activation } = this;
+    if (ids.length > 0) {
+      if (this.isTaking || this.isFull) return false;
+      this.isTaking = true;
+      const rows = await this.readStaged(ids).catch((error: unknown) => {
+        this.isTaking = false;
+        throw error;
+      });
+      if (activation.isClosed) return false;
+      assert(this.taken === undefined, 'earlier staged rows to be deleted before more are taken');
+      this.taken = rows.map(([id]) => id);
+      for (const [, row] of rows) this.push(row, isRepeated);
+      this.schedule();
+      activation.resume();
+      activation.save(() => (this.isTaking = false));
+    }
+    const isSettled = (): boolean =>
+      goal === 'saved' ||
+      (this.messages.length === 0 && (goal === 'handled' || activation.contents.outbox?.isEmpty !== false));
+    await until(activation.kernel, SETTLE_MAX, () => activation.isClosed || isSettled());
+    return isSettled() || !activation.isClosed;
+  }
+
+  private async readStaged(ids: readonly StagedId[]): Promise<[StagedId, InboxRow][]> {
+    const { kernel, type, key } = this.activation;
+    const rows = await routerFor(kernel, type.name).coordinator.call(0, { op: 'entity-staged', type: type.name, ids });
+    return (rows as StagedRow[]).map(({ id, message }) => {
+      const staged = this.activation.decode(message) as StagedMessage;
+      const payload = encodeValue('payload', messageOfStaged(staged));
+      assert(staged[1] === key, 'a staged row to be taken by its own receiver');
+      return [id, ['', staged[2], 0, 0, payload, staged[4]]];
+    });
+  }
+
+  private push(row: InboxRow, isSuspect: boolean): void {
+    if (isSuspect) this.suspects.add(row);
+    this.messages.push(row);
+    this.bytes += sizeOf(row);
+    this.activation.contents.onActivity();
   }
 
   private admit(work: Work, message: Delivery | DurableSend): void {
@@ -171,7 +211,8 @@ export class Inbox {
       if (marks.shouldPrune) void marks.prune((senders) => activation.surroundings.findDone(senders, activation.id));
       const sender = senderOf(message);
       const receipt =
-        marks.check(sender, message) ?? (this.isFullFor(message.from) || this.lacksMemory ? 'retry' : undefined);
+        marks.check(sender, message) ??
+        (this.isFull || this.lacksMemory || (this.staged?.bytes ?? 0) >= STAGED_BYTES_MAX ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
     } else if (earlier !== undefined) return answer('accepted');
@@ -185,10 +226,11 @@ export class Inbox {
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
     } else if (work.requestId !== undefined)
       contents.remember(requestKind, work.requestId, digest, encodeReply(undefined), work.origin?.step);
-    const row: InboxRow = [message.op === 'deliver' ? message.from : '', kind, 0, 0, payload, context];
-    if (message.op === 'deliver' && message.isRepeated) this.suspects.add(row);
-    this.messages.push(row);
-    this.bytes += sizeOf(row);
+    if (message.op === 'send') this.push(['', kind, 0, 0, payload, context], false);
+    // Its sender could not stage it, and it must not overtake the rows that are waiting.
+    else if (isStaged(activation, message.from, activation.id))
+      (this.staged ??= new StagedTells()).add(activation, activation.id, message);
+    else this.push([message.from, kind, 0, 0, payload, context], message.isRepeated);
     contents.onActivity();
     answer('accepted');
   }
@@ -230,7 +272,8 @@ export class Inbox {
           return answer;
         },
       });
-    if (!this.suspects.has(message)) return run();
+    // A queue runs none of the application's code, and asks would overtake a message that waits after a crash.
+    if (!this.suspects.has(message) || namespaceOf(activation.id) === 'queue') return run();
     const delay = pauseAfter({ min: CRASH_DELAY, max: 16 * CRASH_DELAY }, attempts);
     const retryAt = activation.now() + delay;
     messages[0] = [from, kind, attempts + 1, retryAt, payload, context];
@@ -258,13 +301,11 @@ export class Inbox {
     return true;
   }
 
-  /** Postpones the first message, without counting an attempt. Only the messages of a queue's relay pass it. */
+  /** Postpones the first message, without counting an attempt. */
   private retryAfter([from, kind, attempts, , payload, context]: InboxRow, delay: number): void {
     this.messages[0] = [from, kind, attempts, this.activation.now() + delay, payload, context];
     this.turns--;
     this.activation.contents.onActivity();
-    this.messages.sort(([a], [b]) => Number(isRelay(b)) - Number(isRelay(a)));
-    this.schedule();
   }
 
   private shift(message: InboxRow): void {

@@ -5,6 +5,8 @@
  *
  * A record with an outbox is due at `retryAt`. The reminder clock then wakes the entity, which resends. The same
  * mechanism resumes an outbox after a restart.
+ *
+ * New work for a queue or a run in the same PostgreSQL store is not sent. The save adds it to the staging table.
  */
 
 import { actorError } from '@troupe/actors';
@@ -17,9 +19,11 @@ import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
 import type { Delivery } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
+import { Progress } from '../waiting.ts';
 import { AttachedTells } from './attached-tells.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
+import { isStaged, StagedTells } from './staged-tells.ts';
 import { Fifo } from './work.ts';
 
 /** The most bytes of messages in the record, and in attachments. */
@@ -39,6 +43,8 @@ export class Outbox {
   retryAt: number;
   /** The size of the messages in the record. */
   bytes = 0;
+  /** The saver takes these with the next change. */
+  staged: StagedTells | undefined = undefined;
   private readonly activation: Sender;
   /** The last message for each receiver. */
   private readonly tails = new Map<string, Outgoing>();
@@ -59,7 +65,7 @@ export class Outbox {
   }
 
   get attached(): AttachedTells {
-    return (this.attachedTells ??= new AttachedTells(this.activation.contents.attachments));
+    return (this.attachedTells ??= new AttachedTells(this.activation.contents.attachments, (to) => this.stages(to)));
   }
 
   /** Completes the loading of an outbox that has attachments. */
@@ -74,6 +80,7 @@ export class Outbox {
 
   /** Whether handlers should wait, so that a fast sender does not fill the outbox. */
   get isCongested(): boolean {
+    if (this.staged !== undefined && this.staged.bytes >= BACKPRESSURE.bytes.value) return true;
     return (
       this.bytes >= BACKPRESSURE.bytes.value &&
       this.activation.kernel.timers.now() - this.progressAt < BACKPRESSURE.stall
@@ -105,6 +112,10 @@ export class Outbox {
   add(message: Outgoing): void {
     const { epoch, surroundings, kernel } = this.activation;
     assert(message.status === 'unsaved', 'a message to be numbered before it is sent');
+    if (message.position === undefined && this.stages(message.to)) {
+      message.status = 'removed';
+      return (this.staged ??= new StagedTells()).add(this.activation, message.to, message);
+    }
     if (this.isEmpty) this.progressAt = kernel.timers.now();
     message.sequence = [epoch, surroundings.nextSerial()];
     this.append(message);
@@ -135,6 +146,12 @@ export class Outbox {
       messages.push([to, kind, sequence[0], sequence[1], payload, context]);
     const stored = { retryAt: this.retryAt, failures: this.failures, messages };
     extras.outbox = attached?.length ? { ...stored, attached } : stored;
+  }
+
+  /** A tell stays behind those that are already in the outbox, which their receiver stages. */
+  private stages(to: string): boolean {
+    const { activation } = this;
+    return activation.surroundings.kind === 'durable' && isStaged(activation, activation.id, to) && !this.tails.has(to);
   }
 
   private get canTransmit(): boolean {
@@ -216,6 +233,7 @@ export class Outbox {
       this.remove(message);
       this.progressAt = activation.kernel.timers.now();
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
+      activation.kernel.use(Progress).notify();
       activation.saveLater();
       activation.resume();
     } else if (receipt === 'stale') this.renumber(message);
@@ -234,7 +252,7 @@ export class Outbox {
     this.activation.save(() => {
       // Every sequence is stale if a store without an id has replaced one with higher epochs, so back off.
       for (const each of renewed)
-        if (stale.isRenumbered) this.onReceipt(each, 'retry', STALE);
+        if (stale.isRenumbered && each.status !== 'removed') this.onReceipt(each, 'retry', STALE);
         else this.send(each);
     });
   }

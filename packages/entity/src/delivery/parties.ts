@@ -27,7 +27,9 @@ interface Party {
   readonly epoch: number;
   readonly isClosed: boolean;
   now(): number;
+  decode(bytes: Uint8Array): unknown;
   save(then?: () => void): void;
+  resume(): void;
 }
 
 /** The owner of an outbox and of output gates. */
@@ -46,7 +48,6 @@ export interface Sender extends Party {
     readonly canAttach: boolean;
   };
   saveLater(): void;
-  resume(): void;
 }
 
 /** The owner of an inbox. The inbox passes a handler's `Context` on without using it. */
@@ -62,6 +63,7 @@ export interface Receiver<Context = unknown> extends Party {
   };
   readonly contents: {
     readonly isBlank: boolean;
+    readonly outbox: Outbox | undefined;
     requestKind(kind: string, work: Work, digest: number | undefined): string;
     replyTo(kind: string, requestId: string, digest: number | undefined, step?: StepId): Uint8Array | Error | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void;

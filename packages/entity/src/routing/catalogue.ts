@@ -13,6 +13,8 @@ import { type Catalogue, type Choice, choiceAmong, type Member, type Need, usabl
 /** The host that borrows each type, by the id of its catalogue. */
 export type Loans = ReadonlyMap<string, string>;
 
+export const typesOf = ({ definitions }: Catalogue): string[] => definitions.map(([type]) => type);
+
 /** Identifies a need. */
 export const keyOf = ({ type, handler, version, marker }: Need): string =>
   JSON.stringify([type, handler, version, marker]);
@@ -25,8 +27,6 @@ export function describeNeed({ type, handler, version, marker }: Need): string {
 }
 
 export class Placement {
-  /** False if a host of release 0.3 is running. All hosts must then place shards as it does. */
-  private readonly isComplete: boolean;
   private readonly hosts: readonly Member[];
   private readonly members: readonly Member[];
   /** The hosts that should run each type. */
@@ -38,11 +38,8 @@ export class Placement {
   constructor(members: readonly Member[]) {
     this.members = members;
     this.hosts = usableOf(members);
-    this.isComplete = members.every(({ isLeaving, catalogue }) => isLeaving || catalogue !== undefined);
     const needs = Map.groupBy(new Map(this.needs.map((need) => [keyOf(need), need])).values(), ({ type }) => type);
-    const listings = (this.isComplete ? this.hosts : []).flatMap((host) =>
-      (host.catalogue as Catalogue).definitions.map(([type]) => ({ type, host })),
-    );
+    const listings = this.hosts.flatMap((host) => host.catalogue.definitions.map(([type]) => ({ type, host })));
     for (const [type, listing] of Map.groupBy(listings, (each) => each.type)) {
       const scores = listing.map(({ host }) => needs.get(type)?.filter((need) => this.meets(host, need)).length ?? 0);
       const top = Math.max(...scores);
@@ -54,7 +51,7 @@ export class Placement {
     const contested = [...this.best.values()].filter(({ length }) => length < this.hosts.length);
     const covers = (a: Member, b: Member): boolean => contested.every((best) => best.includes(a) || !best.includes(b));
     this.owners = this.hosts.filter((host) => !this.hosts.some((other) => covers(other, host) && !covers(host, other)));
-    this.chooseOwner = choiceAmong(this.owners, this.isComplete);
+    this.chooseOwner = choiceAmong(this.owners);
   }
 
   /** The needs that the hosts have published. */
@@ -77,17 +74,22 @@ export class Placement {
     const loans = new Map<string, string>();
     for (const [type, best] of this.best) {
       if (best.some(({ process }) => process === owner)) continue;
-      const choose = this.borrowerChoices.get(type) ?? choiceAmong(best, true);
+      const choose = this.borrowerChoices.get(type) ?? choiceAmong(best);
       this.borrowerChoices.set(type, choose);
-      const chosen = choose(shard, best.find(({ catalogue }) => catalogue?.id === current?.get(type))?.process);
-      loans.set(type, best.find(({ process }) => process === chosen)?.catalogue?.id as string);
+      const chosen = choose(shard, best.find(({ catalogue }) => catalogue.id === current?.get(type))?.process);
+      loans.set(type, best.find(({ process }) => process === chosen)?.catalogue.id as string);
     }
     return loans;
   }
 
-  /** Whether some host can meet a need. A host of release 0.3 is assumed to. */
+  /** Whether a type has hosts, and the one with this catalogue is not among those that should run it. */
+  mustLeave(type: string, catalogue: string): boolean {
+    return this.best.get(type)?.every((host) => host.catalogue.id !== catalogue) ?? false;
+  }
+
+  /** Whether some host can meet a need. */
   canMeet(need: Need): boolean {
-    return this.hosts.some((host) => host.catalogue === undefined || this.meets(host, need));
+    return this.hosts.some((host) => this.meets(host, need));
   }
 
   /** Whether a host that cannot host for now, for example because it has lost its store, has the code for a need. */
@@ -102,12 +104,12 @@ export class Placement {
   }
 
   private meets({ catalogue, version: release }: Member, need: Need): boolean {
-    const [, version, handlers] = catalogue?.definitions.find(([type]) => type === need.type) ?? [];
+    const [, version, handlers] = catalogue.definitions.find(([type]) => type === need.type) ?? [];
     if (version === undefined || version < (need.version ?? 0)) return false;
     if (need.handler !== undefined) return handlers?.includes(need.handler) === true;
     // Only a replay shows whether code has a marker, so a host counts until it, or one with its version, has failed.
     const isSameCode = (other: Member): boolean =>
-      release === '' ? other.catalogue?.id === catalogue?.id : other.version === release;
+      release === '' ? other.catalogue.id === catalogue.id : other.version === release;
     const hasFailed = ({ needs = [] }: Member): boolean => needs.some((each) => keyOf(each) === keyOf(need));
     return need.marker === undefined || !this.members.some((other) => isSameCode(other) && hasFailed(other));
   }

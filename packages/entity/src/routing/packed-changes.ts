@@ -22,7 +22,7 @@ export interface PackedChanges {
 const isPlain = (change: EntityChange): change is EntityChange & { readonly record: Uint8Array } =>
   change.record !== undefined &&
   change.record.length <= RECORD_BYTES_MAX.value &&
-  (change.items ?? change.clearItems ?? change.expected) === undefined;
+  (change.items ?? change.clearItems ?? change.expected ?? change.taken) === undefined;
 
 export function packChanges(changes: readonly EntityChange[]): PackedChanges {
   const plain = changes.filter(isPlain);

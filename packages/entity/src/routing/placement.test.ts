@@ -11,7 +11,12 @@ it('cluster-10: gives keys the same shards in every version', () => {
 });
 
 describe('placement on processes', () => {
-  const member = (process: string, version: string, isLeaving = false): Member => ({ process, version, isLeaving });
+  const member = (process: string, version: string, isLeaving = false): Member => ({
+    process,
+    version,
+    isLeaving,
+    catalogue: { id: process, startedAt: 0, definitions: [] },
+  });
   const owners = (owner: string | undefined, members: Member[]) =>
     [...new Set(ALL_SHARDS.map((shard) => processOf(shard, owner, members)))].sort();
 

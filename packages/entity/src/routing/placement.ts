@@ -24,6 +24,9 @@ export interface Need {
   readonly isSaved?: boolean;
 }
 
+/** Begins the name of a handler that is always needed, so that its type runs on the hosts that have it. */
+export const REQUIRED = 'troupe.requires ';
+
 /** A process that runs entities. */
 export interface Member {
   readonly process: string;
@@ -31,8 +34,7 @@ export interface Member {
   readonly isLeaving: boolean;
   /** Set if it has lost its store, has no worker that other processes can reach, or its workers have crashed permanently. */
   readonly cannotHost?: boolean;
-  /** Release 0.3 neither sends nor reads these two. */
-  readonly catalogue?: Catalogue;
+  readonly catalogue: Catalogue;
   readonly needs?: readonly Need[];
 }
 
@@ -77,14 +79,12 @@ export function usableOf(members: readonly Member[]): readonly Member[] {
 /**
  * Shards move only to hosts of the newest version, because during a rolling upgrade the others are about to stop. Unless
  * all versions are numbers, the newest is the one whose first host started last.
- *
- * @param haveCatalogues Whether all hosts know when the others started. Otherwise all versions are compared as text.
  */
-export function choiceAmong(hosts: readonly Member[], haveCatalogues: boolean): Choice {
+export function choiceAmong(hosts: readonly Member[]): Choice {
   const since = new Map<string, number>();
   for (const { version, catalogue } of hosts)
-    since.set(version, Math.min(since.get(version) ?? Infinity, catalogue?.startedAt ?? 0));
-  const usesTime = haveCatalogues && !hosts.every(({ version }) => ORDERED.test(version));
+    since.set(version, Math.min(since.get(version) ?? Infinity, catalogue.startedAt));
+  const usesTime = !hosts.every(({ version }) => ORDERED.test(version));
   const compare = (a: string, b: string): number =>
     a === b ? 0 : (usesTime && (since.get(a) as number) - (since.get(b) as number)) || compareVersions(a, b);
   const all = hosts.map(({ process }) => process);

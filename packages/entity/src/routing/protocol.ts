@@ -2,7 +2,7 @@
 
 import type { MessageContext, Ref } from '@troupe/actors';
 import type { Sequence, StepId } from '../data/record.ts';
-import type { Namespace, ServiceKind } from '../namespaces.ts';
+import { type Namespace, namespaceOf, type ServiceKind } from '../namespaces.ts';
 import {
   type EntityChange,
   type EntityId,
@@ -11,7 +11,7 @@ import {
   KEY_LENGTH_MAX,
   type StoreIdentity,
 } from '../store/entity-store.ts';
-import type { StagingTarget } from '../store/postgres-staging.ts';
+import type { StagedId, StagingTarget } from '../store/postgres-staging.ts';
 import type { PackedChanges } from './packed-changes.ts';
 import type { Need } from './placement.ts';
 
@@ -79,7 +79,16 @@ export interface Migrate {
   readonly op: 'migrate';
 }
 
-export type Command = Delivery | DurableSend | SetAsideCommand | Probe | Migrate;
+/** Moves staged rows to an entity's inbox, unless they are gone. Answered with false if it must be repeated. */
+export interface Take {
+  readonly op: 'take';
+  readonly ids: readonly StagedId[];
+  /** The answer may also wait until the inbox is empty, and then until the outbox is. */
+  readonly until: 'saved' | 'handled' | 'sent';
+  readonly isRepeated: boolean;
+}
+
+export type Command = Take | Delivery | DurableSend | SetAsideCommand | Probe | Migrate;
 
 /** Names a call in an error message. */
 export function kindOf({ kind, payload }: { readonly kind: string | null; readonly payload: unknown }): string {
@@ -112,6 +121,8 @@ function isCommand(command: Command): boolean {
       );
     case 'send':
       return isMessage(command);
+    case 'take':
+      return Array.isArray(command.ids) && command.ids.every(areStrings);
     case 'list':
       return typeof command.after === 'string';
     case 'retry':
@@ -132,7 +143,7 @@ const isSequence = (value: unknown): boolean =>
   Array.isArray(value) && value.length === 2 && value.every(Number.isFinite);
 const areStrings = (value: unknown): boolean => Array.isArray(value) && value.every((each) => typeof each === 'string');
 
-/** `Moved` means that the handler has not run and never will here, so the call can be sent again. */
+/** `Moved` means that the handler has not run and never will here, so the call can be sent again. It may have an error. */
 export const Outcome = { Value: 0, Error: 1, Moved: 2 } as const;
 export type Answer = readonly [outcome: (typeof Outcome)[keyof typeof Outcome], value?: unknown];
 
@@ -164,6 +175,13 @@ export interface Terms {
 
 export const isServed = (type: string, { lent, borrowed }: Terms): boolean =>
   borrowed === undefined ? lent === undefined || !lent.has(type) : borrowed.includes(type);
+
+/** The only types that change their process in a move, if that is known. Running handlers of the others postpone it. */
+export type Moving = readonly string[] | undefined;
+
+/** The handlers of queues and runs are short, and their callers retry. */
+export const postponesMove = (type: string, moving: Moving): boolean =>
+  moving !== undefined && namespaceOf(type) === 'entity' && !moving.includes(type);
 
 /** All owners that a coordinator knows. `failure` is set while shards cannot get an owner. */
 export interface RouteTable {
@@ -199,12 +217,15 @@ export type CoordinatorMessage =
   | ({ readonly op: 'entity-states' } & Omit<KeysQuery, 'having'>)
   | { readonly op: 'entity-item'; readonly id: ItemId }
   | { readonly op: 'entity-items'; readonly range: ItemRange }
+  | { readonly op: 'entity-staged'; readonly type: string; readonly ids: readonly StagedId[] }
   /** `needed` lists the shards for which calls are waiting. */
   | { readonly op: 'entity-routes'; readonly needed: readonly number[] }
   /** A host of another process is slow to answer. Answered with whether that process is gone. */
   | { readonly op: 'entity-suspect'; readonly host: HostRef }
   /** The node cannot do some work. Answered with whether it moves to another host. Saved work has `retryIn`. */
   | { readonly op: 'entity-need'; readonly need: Need; readonly retryIn: number | undefined }
+  /** Answered with whether a process lists the type, or has recorded it in the store. */
+  | { readonly op: 'entity-knows'; readonly type: string }
   /** Answered with the records of the first ids, at least one. */
   | { readonly op: 'entity-load'; readonly ids: readonly EntityId[] }
   | { readonly op: 'entity-save'; readonly changes: readonly EntityChange[] }
@@ -226,8 +247,15 @@ export type HostMessage =
   | { readonly op: 'entity-finish-work'; readonly timeout: number }
   /** The node interrupts the steps of its former shards after the timeout. */
   | { readonly op: 'entity-end-work'; readonly timeout: number }
-  /** Answered with the leases that the node has released, at least one, when their calls are answered. */
-  | { readonly op: 'entity-release'; readonly leases: readonly Lease[]; readonly timeout: number }
+  /** Answered with the leases that the node has released, when their calls are answered. */
+  | {
+      readonly op: 'entity-release';
+      readonly leases: readonly Lease[];
+      readonly timeout: number;
+      readonly moving: Moving;
+    }
+  /** Adds loans of types that this process does not list. Answered with whether the node has done so. */
+  | { readonly op: 'entity-lend'; readonly lease: Lease; readonly terms: Terms }
   /** Another system has claimed these shards. */
   | { readonly op: 'entity-revoke'; readonly leases: readonly Lease[] }
   /** Answered when the node has fetched the routes, and has no call in flight to a former owner. */

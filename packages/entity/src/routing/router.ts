@@ -33,6 +33,8 @@ const PENDING_MAX = 65_536;
 const PIPELINE_RESERVE = 64;
 /** The delay between attempts to send waiting calls, in milliseconds. It doubles while none can be sent. */
 const RETRY = { min: 2, max: 100 } as const;
+/** How often routes are fetched for types without a host. A host that starts announces itself. */
+const ABSENT_POLL = 2_000;
 const REROUTE_TIMEOUT = 2_000;
 
 export interface Request {
@@ -71,6 +73,8 @@ interface Pipeline {
   used: Route | undefined;
   /** The last route that bounced a call. It never serves them again, but the coordinator may still list it. */
   bounced: Route | undefined;
+  /** Set if that route bounced the call because no host had the type. */
+  absence?: Error | undefined;
 }
 
 export class Router implements KernelListener {
@@ -89,6 +93,7 @@ export class Router implements KernelListener {
   private readonly remote: RemoteCalls<Sent>;
   private fetching: Promise<unknown> | undefined = undefined;
   private waitReason: string | undefined = undefined;
+  private fetchedAt = 0;
   private isRetrying = false;
   private pending = 0;
   private serial = 0;
@@ -191,6 +196,7 @@ export class Router implements KernelListener {
     const route = this.routeOf(pipeline);
     if (pipeline.inFlight === 0 && !isSameRoute(pipeline.used, route)) {
       pipeline.used = route;
+      if (route !== undefined) pipeline.absence = undefined;
       pipeline.queue.sort((a, b) => a.serial - b.serial);
     }
     let sent = 0;
@@ -269,7 +275,9 @@ export class Router implements KernelListener {
     pipeline.inFlight--;
     if (outcome === Outcome.Moved) {
       this.routes.invalidate(pipeline.shard, route);
+      this.fetchedAt = Number.NEGATIVE_INFINITY;
       pipeline.bounced = route;
+      pipeline.absence = value as Error | undefined;
       pipeline.queue.push(pending);
     } else {
       this.settled(pipeline, pending.call);
@@ -296,13 +304,17 @@ export class Router implements KernelListener {
       if (delay > 0) await sleep(this.kernel, delay);
       const hasNoRoute = (pipeline: Pipeline): boolean => this.routeOf(pipeline) === undefined;
       const needsRoutes = this.waiting.values().some(hasNoRoute);
-      const failure = await (needsRoutes ? this.fetch() : undefined);
+      const isFresh = this.kernel.timers.now() - this.fetchedAt < ABSENT_POLL;
+      const canWait = isFresh && this.waiting.values().every(({ absence }) => absence !== undefined);
+      const failure = await (needsRoutes && !canWait ? this.fetch() : undefined);
       const now = this.kernel.timers.now();
       for (const pipeline of [...this.waiting]) {
-        if (failure !== undefined && hasNoRoute(pipeline)) this.failQueued(pipeline, () => failure);
+        // A stop does not wait for a host to start.
+        const error = failure ?? (this.isStopping ? pipeline.absence : undefined);
+        if (error !== undefined && hasNoRoute(pipeline)) this.failQueued(pipeline, () => error);
         this.failQueued(
           pipeline,
-          (pending) => timedOut(pending, undefined, this.waitReason),
+          (pending) => timedOut(pending, undefined, this.waitReason ?? pipeline.absence?.message),
           ({ call }) => call.isOverdue(now),
         );
         this.pump(pipeline);
@@ -340,6 +352,7 @@ export class Router implements KernelListener {
   }
 
   private learn(table: RouteTable): unknown {
+    this.fetchedAt = this.kernel.timers.now();
     this.waitReason = table.waitReason;
     this.routes.replace(table);
     return table.failure;

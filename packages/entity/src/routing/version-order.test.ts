@@ -9,7 +9,7 @@ function newestOf(...versions: string[]): string | undefined {
     isLeaving: false,
     catalogue: { id: version, startedAt, definitions: [] },
   }));
-  return choiceAmong(hosts, true)(0, undefined);
+  return choiceAmong(hosts)(0, undefined);
 }
 
 it.each([

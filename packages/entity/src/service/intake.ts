@@ -9,14 +9,18 @@ import { activationOf } from '../activation/handler-access.ts';
 import { encodeRecord } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import type { EntityContext } from '../definition/context.ts';
-import { channelOf, type Namespace, partOf } from '../namespaces.ts';
+import type { EntityType } from '../definition/define-entity.ts';
+import { channelOf, type Namespace, namespaceOf, partOf } from '../namespaces.ts';
 import { shardOf } from '../routing/placement.ts';
+import { type Request, routerFor } from '../routing/router.ts';
+import { ShardHost } from '../sharding/shard-host.ts';
 import type { StagingCalls, StagingMessage } from '../sharding/staging-calls.ts';
 import { StagingLink } from '../store/postgres-staging.ts';
 import { kernelOf } from './service-handle.ts';
 
 /** How often a call that waits for an entity checks whether a host is left, in milliseconds. */
 const HOST_CHECK = 250;
+const ASK_TIMEOUT = 10_000;
 
 /** Calls the PostgreSQL store of a namespace. @throws (rejects) TROUPE_ENTITY_STORE_UNAVAILABLE */
 export function callStaging<M extends keyof StagingCalls>(
@@ -32,15 +36,14 @@ export function callStaging<M extends keyof StagingCalls>(
 export const hasIntake = (kernel: BareKernel): boolean =>
   partOf(kernel, StagingLink, 'queue').target?.hasIntake === true;
 
-/** Creates the collections of queues unless they exist. With `initial`, it does the same for their records. */
+/** Creates the collections and records of queues, unless they exist. */
 export function prepareIntakes(
   kernel: BareKernel,
   types: readonly string[],
-  initial: { readonly version: number; readonly state: unknown } | undefined,
+  initial: { readonly version: number; readonly state: unknown },
 ): Promise<void> {
-  const fields = initial && { ...initial, state: encodeValue('state', initial.state), reminders: [], requests: [] };
-  const recordOf = (type: string): Uint8Array | undefined =>
-    fields && encodeRecord(type, { ...fields, extras: { hasItems: true } }).slice();
+  const fields = { ...initial, state: encodeValue('state', initial.state), reminders: [], requests: [] };
+  const recordOf = (type: string): Uint8Array => encodeRecord(type, { ...fields, extras: { hasItems: true } }).slice();
   const queues = types.map((type) => ({ type, shard: shardOf(type, ''), record: recordOf(type) }));
   return callStaging(kernel, 'queue', 'prepare', queues);
 }
@@ -53,21 +56,21 @@ export function expectItems(ctx: EntityContext): boolean {
   return true;
 }
 
-/** Returns the payloads of the next reliable messages that an entity will handle, starting with the running one. */
-export function peekInbox(ctx: EntityContext, count: number): unknown[] {
-  const activation = activationOf(ctx) as Activation;
-  return activation.contents.inbox?.peek(count).map((payload) => activation.decode(payload)) ?? [];
-}
+export const orderHookOf = (kernel: BareKernel, type: string): EntityType['hooks']['orderOf'] =>
+  partOf(kernel, ShardHost, namespaceOf(type)).types.get(type)?.hooks.orderOf;
 
-/** Whether the reliable message that a queue is handling is from its relay. */
-export const isRelayed = (ctx: EntityContext): boolean =>
-  (activationOf(ctx) as Activation).contents.inbox?.isFirstRelayed === true;
+export async function askEntity<T>(
+  kernel: BareKernel,
+  call: Omit<Request, 'requestId' | 'timeout'> & Partial<Request>,
+): Promise<T> {
+  return (await routerFor(kernel, call.type).call({ requestId: undefined, timeout: ASK_TIMEOUT, ...call })).value as T;
+}
 
 /** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */
 export function waitsForHost(kernel: BareKernel, namespace: Namespace, type: string): boolean {
   const defaults = kernel.use(Defaults);
   if (defaults.get('acceptsWorkWithoutHost')) return false;
-  callStaging(kernel, namespace, 'hasHost', type).then(
+  callStaging(kernel, namespace, 'hasHostFor', type).then(
     (hasHost) => hasHost || defaults.warn('acceptsWorkWithoutHost'),
     () => {},
   );
@@ -86,7 +89,7 @@ export async function whileHosted<T>(
   call: (signal: AbortSignal) => Promise<T>,
 ): Promise<{ readonly value: T } | undefined> {
   const [host, kernel] = [clientHost(owner), kernelOf(owner)];
-  const hasHost = (): Promise<boolean> => callStaging(kernel, namespace, 'hasHost', type).catch(() => true);
+  const hasHost = (): Promise<boolean> => callStaging(kernel, namespace, 'hasHostFor', type).catch(() => true);
   if (!(await hasHost())) return undefined;
   const noHost = new AbortController();
   let isPending = true;

@@ -12,15 +12,15 @@ import {
   startService,
 } from '@troupe/service-kit';
 import { type AnyEntityDefinition, type EntityType, findEntityType } from '../definition/define-entity.ts';
-import { namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
+import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
 import type { Catalogue } from '../routing/placement.ts';
 import type { HostSettings } from '../routing/protocol.ts';
 import { EntityCoordinator, EntityHost } from '../sharding/actors.ts';
 import { Coordinator } from '../sharding/coordinator.ts';
 import { CoordinatorLink } from '../sharding/coordinator-link.ts';
+import { withRelays } from '../sharding/legacy/relay.ts';
 import { monitorShards, monitorStore } from '../sharding/monitor.ts';
 import { Peers, peerKey } from '../sharding/peers.ts';
-import { withRelays } from '../sharding/relay-entity.ts';
 import type { EntityStore } from '../store/entity-store.ts';
 import { identifyBeforeClaim } from '../store/identity.ts';
 import { impliesAnyType } from '../store/legacy/implied-types.ts';
@@ -28,8 +28,9 @@ import { memoryStore } from '../store/memory-store.ts';
 import { type EntityStoreOption, openStore } from '../store/open-store.ts';
 import type { PostgresStoreOptions } from '../store/postgres-store.ts';
 import { deliverRestored } from './restored-messages.ts';
+import { deliverOutboxes } from './saved-outboxes.ts';
 import type { EntityServiceHandle } from './service-handle.ts';
-import { relayStaged } from './staged-messages.ts';
+import { StagingPoller } from './staging-poller.ts';
 import { StoredDefinitions } from './stored-definitions.ts';
 
 /** The options of a store and its shards. With `nodes` or `processes`, the store is a Raft group that has a member in each. */
@@ -113,10 +114,14 @@ export async function startRuntime<H extends EntityServiceHandle>(
     const peers = cluster && new Peers(system, cluster, kind);
     const catalogue = catalogueOf(lifetime, settings);
     const coordinator = new Coordinator(kernel, store, settings, peers, pollsEpochs, catalogue);
+    const receivers = entities.map((each) => each.name).filter((type) => namespaceOf(type) !== 'entity');
+    const poller = (coordinator.poller = store.staging && new StagingPoller(lifetime, coordinator, receivers));
     await run(lifetime, kind, links, coordinator, raft?.processes !== undefined);
     monitorShards(lifetime, coordinator, kind);
     followServer(lifetime, settings, coordinator);
-    await deliverRestored(lifetime, store, entities);
+    if (receivers.length > 0) await deliverOutboxes(kernel, coordinator);
+    await poller?.start(kind);
+    await deliverRestored(lifetime, store, receivers);
     if (store.acceptsAnyType === true && option !== 'memory')
       await new StoredDefinitions(lifetime, settings, coordinator).start(raft?.processes === undefined);
     return await open(lifetime);
@@ -130,8 +135,8 @@ function catalogueOf({ host }: Lifetime, settings: HostSettings): Catalogue {
   return { id: host.randomId(), startedAt: host.wall(), definitions };
 }
 
-/** Follows what happens on a database server without this process: restarts, and the application's own transactions. */
-function followServer(lifetime: Lifetime, { kind, name, definitions }: HostSettings, coordinator: Coordinator): void {
+/** Loads the entities again after a restart of the database server. */
+function followServer(lifetime: Lifetime, { kind, name }: HostSettings, coordinator: Coordinator): void {
   const { store, local } = coordinator;
   store.onRestart?.(() => {
     const leases = [...local.owned.keys()].map(local.leaseOf);
@@ -141,8 +146,6 @@ function followServer(lifetime: Lifetime, { kind, name, definitions }: HostSetti
     local.revoke(leases).catch(() => {});
     coordinator.onLost(leases, false);
   });
-  const types = definitions.map((each) => each.name);
-  if (store.staging) relayStaged(lifetime, kind, store.staging, types, (shard, type) => local.serves(type, shard));
 }
 
 /** Reserves the namespaces of a service until it closes. */

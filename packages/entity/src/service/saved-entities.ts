@@ -4,11 +4,11 @@ import { plainError } from '@troupe/actors';
 import { decodeEntry, EVENT_KEYS } from '../data/event-log.ts';
 import { RESERVED } from '../data/items.ts';
 import { decodeRecord } from '../data/record.ts';
+import type { StagedMessage } from '../data/staged-message.ts';
 import { decodeValue } from '../data/values.ts';
 import { type Namespace, namespaceOf, qualified } from '../namespaces.ts';
-import { relayOf, type StagedMessage } from '../sharding/relay-entity.ts';
+import { readRelay, relayOf } from '../sharding/legacy/relay.ts';
 import type { EntityId, Item } from '../store/entity-store.ts';
-import type { StagedId } from '../store/postgres-staging.ts';
 import { STAGED, stagedKey } from '../store/transfer/rows.ts';
 import type { StoreReader } from '../store/transfer/store-reader.ts';
 
@@ -116,12 +116,9 @@ function entityOf(
   };
 }
 
-/** Yields the committed messages for a type that its relay has not taken yet. */
+/** Yields the committed messages for a type that its entities have not taken yet. */
 export async function* stagedMessages(reader: StoreReader, type: string): AsyncIterable<StagedMessage> {
-  const relay = await reader.record({ type: relayOf(type), key: type });
-  const record = relay && decodeRecord(relayOf(type), relay);
-  const hasState = record !== undefined && record.extras?.expiresAt === undefined;
-  const { ids } = (hasState ? decodeSaved(record.state) : { ids: [] }) as { readonly ids: readonly StagedId[] };
+  const { ids } = readRelay(type, await reader.record(relayOf(type)));
   const taken = new Set(ids.map((id) => stagedKey(type, id)));
   for await (const [key, message] of reader.records(STAGED, `${type}/`))
     if (!taken.has(key)) yield decodeSaved(message) as StagedMessage;

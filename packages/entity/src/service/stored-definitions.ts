@@ -6,7 +6,7 @@ import { addCheck, type Lifetime } from '@troupe/service-kit';
 import { type Namespace, namespaceOf, namespacesOf, partOf, qualified } from '../namespaces.ts';
 import type { HostSettings } from '../routing/protocol.ts';
 import type { Coordinator } from '../sharding/coordinator.ts';
-import { saveOwnRecords } from '../store/own-records.ts';
+import { definitionRecordOf, saveOwnRecords } from '../store/own-records.ts';
 import { DIRECT, INTAKE_MARKER, INTAKE_PREFIX } from '../store/postgres-intake.ts';
 import { within } from '../waiting.ts';
 import { readStates } from './saved-states.ts';
@@ -35,7 +35,7 @@ export function classifyStates<S>(kernel: BareKernel, namespace: Namespace, clas
   partOf(kernel, Classifier, namespace).classify = classify;
 }
 
-const recordTypeOf = (namespace: Namespace): string => qualified(namespace, '#definition');
+const recordTypeOf = (namespace: Namespace): string => definitionRecordOf(qualified(namespace, '')).type;
 
 const describe = (type: string, holding: Holding): string =>
   `The store has ${holding === 'work' ? 'unfinished work' : 'data'} of ${type}, which no host lists. List that definition again. To rename one, change its export and keep the name in its define call.`;
@@ -95,7 +95,7 @@ export class StoredDefinitions {
     const { store } = this.coordinator;
     // Hosts that start together must lock the rows in the same order.
     const names = this.settings.definitions.map(({ name }) => name).filter((name) => !name.includes(':troupe.'));
-    const ids = names.sort().map((key) => ({ type: recordTypeOf(namespaceOf(key)), key }));
+    const ids = names.sort().map(definitionRecordOf);
     const records = await store.load(ids);
     const missing = ids.flatMap((id, index) => (records[index] === undefined ? [{ ...id, record: RECORD }] : []));
     if (missing.length > 0) await saveOwnRecords(store, missing);

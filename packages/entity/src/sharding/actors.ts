@@ -7,10 +7,10 @@ import { watchMemoryAlarms } from '@troupe/service-kit/internal';
 import { type EntityType, findEntityType } from '../definition/define-entity.ts';
 import { type Namespace, namespacesOf, partOf } from '../namespaces.ts';
 import type { Member } from '../routing/placement.ts';
-import type { Answer, Call, HostSettings, HostShards, Lease } from '../routing/protocol.ts';
+import type { Answer, Call, HostSettings, HostShards, Lease, Moving } from '../routing/protocol.ts';
 import { StagingLink } from '../store/postgres-staging.ts';
 import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
-import { withRelays } from './relay-entity.ts';
+import { withRelays } from './legacy/relay.ts';
 import { ShardHost } from './shard-host.ts';
 
 export interface HostProtocol {
@@ -90,9 +90,9 @@ export interface PeerStatus extends Member {
   readonly hosts: readonly HostShards[];
   /** The leases that it has recently released to another process, which may still be claiming them. */
   readonly handedOver: readonly { readonly to: string; readonly lease: Lease }[];
-  /** Identifies its PostgreSQL store. Release 0.2 neither sends nor reads it. */
+  /** Identifies its PostgreSQL store. */
   readonly store?: string;
-  /** Set once it has begun to stop. It may keep its shards until its steps have finished. Release 0.3 lacks it and the rest. */
+  /** Set once it has begun to stop. It may keep its shards until its steps have finished. */
   readonly isStopping?: boolean;
   /** The types that it has lent in its shards. `to` is the id of the borrower's catalogue. */
   readonly lent?: readonly {
@@ -105,12 +105,13 @@ export interface PeerStatus extends Member {
   readonly returned?: readonly Lease[];
 }
 
-/** Only a peer that has a catalogue takes these. */
 export type PeerRequest =
+  /** The caller has added rows to the staging table. */
+  | { readonly op: 'staged' }
   /** Answered with whether the store has the caller's proof. */
   | { readonly op: 'sees'; readonly proof: string }
-  /** Ends the loans of the caller's shards. Answered when their changes are saved. */
-  | { readonly op: 'recall'; readonly leases: readonly Lease[] };
+  /** Ends the loans of the caller's shards. Answered when their changes are saved, with the shards that it keeps. */
+  | { readonly op: 'recall'; readonly leases: readonly Lease[]; readonly moving?: Moving };
 
 /** The requests between the coordinators of two processes. */
 export interface PeerProtocol {

@@ -21,8 +21,9 @@ import type {
 } from '../routing/protocol.ts';
 import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-store.ts';
 import { keysWithPrefix } from '../store/key-pages.ts';
+import { stagedRowsOf } from '../store/restored-staging.ts';
 import type { PeerProtocol } from './actors.ts';
-import { serveStaging } from './staging-calls.ts';
+import { type Poller, serveStaging } from './staging-calls.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
 const LOAD_BYTES = threshold('entity.coordinator-link.loadBytes', 2 ** 22, [1, 64, 1_024]);
@@ -34,11 +35,16 @@ const EMPTY_STATE = pack(new Uint8Array(0));
 
 export interface Coordinating extends PeerProtocol {
   readonly store: OpenEntityStore;
+  readonly departure: { waitFor(work: Promise<unknown>): void };
+  readonly poller: Poller | undefined;
+  /** Set while the other processes are known to use another store. */
+  readonly wrongStore: unknown;
   /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void;
   routes(needed: readonly number[]): RouteTable;
   /** Whether a process that is not stopping can host the entities of a type. It sends no message. */
   hasHostFor(type: string): boolean;
+  knows(type: string): Promise<boolean>;
   /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean;
   /** Notes work that a node cannot do. Resolves with whether it moves to a host that can. */
@@ -72,8 +78,13 @@ export class CoordinatorLink {
       'entity-states': { fields: [], handle: (_from, query) => this.states(query) },
       'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
       'entity-items': { fields: [], handle: (_from, { range }) => this.started.store.listItems?.(range) },
+      'entity-staged': {
+        fields: [['ids', list]],
+        handle: (_from, { type, ids }) => stagedRowsOf(this.started.store).read(type, ids),
+      },
       'entity-routes': { fields: [], handle: (_from, { needed }) => this.started.routes(needed) },
       'entity-suspect': { fields: [], handle: (_from, { host }) => this.started.suspect(host) },
+      'entity-knows': { fields: [], handle: (_from, { type }) => this.started.knows(type) },
       'entity-need': { fields: [], handle: (_from, { need, retryIn }) => this.started.onNeed(need, retryIn) },
       'entity-load': { fields: [['ids', list]], handle: (_from, { ids }) => this.load(ids) },
       'entity-save': { fields: [['changes', list]], handle: (_from, { changes }) => this.started.save(changes) },

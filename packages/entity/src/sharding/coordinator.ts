@@ -7,22 +7,28 @@
 
 import { type Context, isRef } from '@troupe/actors';
 import type { BareKernel, KernelListener, Timer } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import { isTroupeError } from '@troupe/protocol';
 import { stopped } from '../errors.ts';
 import { DEFAULT_NAMES, type Namespace, namespaceOf } from '../namespaces.ts';
-import { describeNeed, Placement } from '../routing/catalogue.ts';
+import { describeNeed, Placement, typesOf } from '../routing/catalogue.ts';
 import { ALL_SHARDS, type Catalogue, type Member, type Need } from '../routing/placement.ts';
 import type {
   Description,
   HostRef,
   HostSettings,
+  HostShards,
   Lease,
+  Moving,
   NodeLoad,
   RouteTable,
   StuckHandler,
   Terms,
 } from '../routing/protocol.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
-import { within } from '../waiting.ts';
+import { definitionRecordOf } from '../store/own-records.ts';
+import { DIRECT } from '../store/postgres-intake.ts';
+import { sleep, within } from '../waiting.ts';
 import type { PeerProtocol, PeerRef, PeerRequest, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
 import { Contention } from './contention.ts';
@@ -34,6 +40,7 @@ import { LocalShards } from './local-shards.ts';
 import { Needs } from './needs.ts';
 import type { Peers } from './peers.ts';
 import { ReminderClock } from './reminder-clock.ts';
+import type { Poller } from './staging-calls.ts';
 import { StoreProof } from './store-proof.ts';
 import { StoreWatch } from './store-watch.ts';
 
@@ -52,6 +59,7 @@ export class Coordinator implements Coordinating, KernelListener {
   readonly contention: Contention;
   /** Whether this process only routes calls to the shards of others. */
   readonly isClient: boolean;
+  poller: Poller | undefined = undefined;
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly peers: Peers | undefined;
@@ -60,7 +68,7 @@ export class Coordinator implements Coordinating, KernelListener {
   private readonly handovers: Handovers | undefined;
   private readonly proof: StoreProof;
   private readonly storeWatch: StoreWatch | undefined;
-  private readonly departure: Departure;
+  readonly departure: Departure;
   private readonly claims: Claims;
   private readonly reminders: ReminderClock;
   private readonly parent = Promise.withResolvers<Context>();
@@ -101,7 +109,7 @@ export class Coordinator implements Coordinating, KernelListener {
     const isReachable = (node: number): boolean => peers?.isReachable(node) ?? true;
     this.local = new LocalShards(kernel, settings, isReachable, () => this.queueRound());
     this.reminders = new ReminderClock(kernel, store, () => [...this.local.owned.keys()]);
-    this.needs = new Needs(kernel);
+    this.needs = new Needs(kernel, catalogue);
     this.proof = new StoreProof(kernel, store, settings, catalogue.id);
     this.departure = new Departure(kernel, this.local, peers, catalogue);
     if (peers === undefined) return;
@@ -118,6 +126,10 @@ export class Coordinator implements Coordinating, KernelListener {
   /** Which host should run what, according to the last statuses. */
   get placement(): Placement {
     return new Placement(this.members.slice(this.isClient ? 1 : 0));
+  }
+
+  get wrongStore(): unknown {
+    return isTroupeError(this.failure, 'TROUPE_STORAGE_OWNER') ? this.failure : undefined;
   }
 
   adopt(ctx: Context): void {
@@ -175,9 +187,7 @@ export class Coordinator implements Coordinating, KernelListener {
     const { kind, name, definitions, acceptsAnyType } = this.settings;
     return {
       acceptsAnyType,
-      hostVersions: this.members
-        .flatMap(({ catalogue }) => catalogue?.definitions ?? [])
-        .map(([type, at]) => [type, at]),
+      hostVersions: this.members.flatMap(({ catalogue }) => catalogue.definitions).map(([type, at]) => [type, at]),
       ...(kind === namespace ? { name } : { name: DEFAULT_NAMES[namespace], partOf: name }),
       definitions: definitions.filter((each) => namespaceOf(each.name) === namespace),
     };
@@ -252,11 +262,17 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.peers !== undefined) await within(this.kernel, timeout, this.peers.refreshAgain());
   }
 
-  /** Whether a host that is not leaving lists a type. A host of release 0.3 is assumed to. */
+  /** Whether a host that is not leaving lists a type. */
   hasHostFor(type: string): boolean {
     const lists = ({ isLeaving, catalogue }: Member): boolean =>
-      !isLeaving && (catalogue?.definitions.some(([name]) => name === type) ?? true);
+      !isLeaving && catalogue.definitions.some(([name]) => name === type);
     return this.members.slice(this.isClient ? 1 : 0).some(lists);
+  }
+
+  async knows(type: string): Promise<boolean> {
+    if (this.store.acceptsAnyType && (await this.store.load([definitionRecordOf(type)]))[0] !== undefined) return true;
+    await this.peers?.refreshAgain();
+    return this.members.some(({ catalogue }) => typesOf(catalogue).includes(type));
   }
 
   async onNeed(need: Need, retryIn: number | undefined): Promise<boolean> {
@@ -279,8 +295,20 @@ export class Coordinator implements Coordinating, KernelListener {
 
   async save(changes: readonly EntityChange[]): Promise<readonly number[]> {
     const fenced = await this.store.save(changes);
-    for (const { dueAt } of changes) if (dueAt !== undefined) this.reminders.expect(dueAt);
+    for (const { dueAt, staged } of changes) {
+      if (dueAt !== undefined) this.reminders.expect(dueAt);
+      if (staged) for (const type of new Set(staged.map(([to]) => to))) this.poller?.wake(type.replace(DIRECT, ''));
+    }
     return fenced;
+  }
+
+  /** Tells the peer that serves a type in a shard about new staged rows. It also polls, so this may fail. */
+  async wakePoller(type: string, shard: number): Promise<void> {
+    const serves = ({ leases, types }: HostShards): boolean =>
+      types?.includes(type) !== false && leases.some(([each]) => each === shard);
+    const peers = clusterSupports(this.kernel, '0.5') ? (this.peers?.all ?? []) : [];
+    const found = peers.filter(({ status }) => status.hosts.some(serves) || status.borrowed?.some(serves));
+    await Promise.allSettled(found.map(({ ref }) => ref.ask.changed({ op: 'staged' }, { timeout: GRACE })));
   }
 
   onLost(leases: readonly Lease[], isFenced: boolean): void {
@@ -304,12 +332,13 @@ export class Coordinator implements Coordinating, KernelListener {
 
   async release({ to, shards }: Parameters<PeerProtocol['release']>[0]): Promise<readonly number[]> {
     await this.peers?.refresh();
-    return (await this.handovers?.grant(to, shards, this.placement)) ?? [];
+    return (await this.handovers?.grant(to, shards, this.placement, !this.member.cannotHost)) ?? [];
   }
 
   async changed(request?: PeerRequest): Promise<unknown> {
+    if (request?.op === 'staged') return this.poller?.pollSoon();
     if (request?.op === 'sees') return await this.proof.sees(request.proof);
-    if (request?.op === 'recall') return await this.handovers?.lending.giveBack(request.leases);
+    if (request?.op === 'recall') return await this.handovers?.lending.giveBack(request.leases, request.moving);
     await this.peers?.refreshAgain();
     this.queueRound();
     return await this.local.broadcast({ op: 'entity-reroute' });
@@ -376,23 +405,34 @@ export class Coordinator implements Coordinating, KernelListener {
     this.failure = undefined;
     // A claim could hang, and would keep its shards from the hosts that reach the store.
     if (this.storeWatch?.isLost) return;
-    const outdated = handovers?.lending.outdated(this.placement) ?? [];
-    const leaving = outdated.length > 0 ? outdated : local.misplaced().slice(0, MOVES_MAX.value);
-    const reclaim = (shards: readonly number[]): Promise<readonly number[]> => this.reclaim(shards);
-    const released = await (handovers?.reserve(this.member.process, leaving, reclaim) ?? reclaim(leaving));
+    let released = handovers === undefined ? [] : await this.changeLoans(handovers);
+    if (released.length === 0) released = await this.reclaim(local.misplaced().slice(0, MOVES_MAX.value), undefined);
     const granted = released.length === 0 ? ((await handovers?.request(wanted, this.placement)) ?? []) : [];
     await this.take(granted);
     if (released.length + granted.length > 0) this.queueRound();
   }
 
+  /** Resolves with the shards that it has claimed again. */
+  private async changeLoans(handovers: Handovers): Promise<readonly number[]> {
+    const outdated = handovers.lending.outdated(this.placement, typesOf(this.catalogue));
+    const areLent = await Promise.all(
+      outdated.map(({ shard, loans, isAddition }) => isAddition && this.local.lend(shard, loans)),
+    );
+    if (areLent.includes(true)) void this.notifyPeers();
+    return await this.reclaim(...handovers.nextClaims(outdated.filter((_, index) => !areLent[index])));
+  }
+
   /** Releases some of the shards and claims them again, to change their node or their loans. Resolves with those. */
-  private async reclaim(shards: readonly number[]): Promise<readonly number[]> {
-    const own = shards.filter(this.local.owns);
-    const released = await (this.handovers ?? this.local).releaseSome(shards);
-    await this.take(released.filter((shard) => own.includes(shard)));
-    // The owner of a borrowed shard must claim it again.
-    if (released.some((shard) => !own.includes(shard))) void this.notifyPeers();
-    return released;
+  private reclaim(candidates: readonly number[], moving: Moving): Promise<readonly number[]> {
+    const move = async (shards: readonly number[]): Promise<readonly number[]> => {
+      const own = shards.filter(this.local.owns);
+      const released = await (this.handovers ?? this.local).releaseSome(shards, moving);
+      await this.take(released.filter((shard) => own.includes(shard)));
+      // The owner of a borrowed shard must claim it again.
+      if (released.some((shard) => !own.includes(shard))) void this.notifyPeers();
+      return released;
+    };
+    return this.handovers?.reserve(this.member.process, candidates, move) ?? move(candidates);
   }
 
   /** Stops serving the shards that another system has claimed, so that they are claimed and loaded again. */
@@ -462,14 +502,19 @@ export class Coordinator implements Coordinating, KernelListener {
     this.reminders.stop();
     await Promise.all([local.broadcast({ op: 'entity-end-streams' }), this.peers?.refresh()]);
     if (this.isClient || handovers === undefined) return;
-    await departure.finishInPlace(timeLeft);
+    await departure.finishInPlace(timeLeft, timeout);
     if (this.members.slice(1).some(({ isLeaving }) => !isLeaving)) {
       // Finish the current round first. Otherwise a peer would claim the shards that this process is claiming.
       await this.inTurn(() => this.phase === 'running' && (this.phase = 'leaving'));
       const notified: Promise<void>[] = [];
       const nodes = new Set(local.owned.values().map(({ node }) => node));
       const releases = [...nodes].map(async (node) => {
-        while ((await handovers.releaseSome(local.on(node))).length > 0) notified.push(this.notifyPeers());
+        while (local.on(node).length > 0) {
+          const moving = timeLeft() > 2 * this.settings.handoffTimeout ? typesOf(this.catalogue) : undefined;
+          if ((await handovers.releaseSome(local.on(node), moving)).length > 0) notified.push(this.notifyPeers());
+          else if (moving === undefined) break;
+          else await sleep(this.kernel, RETRY);
+        }
       });
       await Promise.all(releases);
       await Promise.all([...notified, this.notifyPeers(), this.peers?.notifyClients()]);

@@ -1,8 +1,10 @@
-/** Decides how long a host or node that is stopping waits for its running steps, and whether it keeps its shards meanwhile. */
+/** Decides how long a host or node that is stopping waits for its steps and jobs, and whether it keeps its shards meanwhile. */
 
 import type { BareKernel } from '@troupe/actors/host';
 import { Defaults } from '@troupe/actors/internal';
+import { typesOf } from '../routing/catalogue.ts';
 import type { Catalogue } from '../routing/placement.ts';
+import { sleep, within } from '../waiting.ts';
 import type { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 
@@ -10,12 +12,14 @@ import type { Peers } from './peers.ts';
 const SHARE = 0.75;
 /** How long a host keeps its shards at least while steps run, in milliseconds. Its peers may be about to stop too. */
 const GRACE = 1_000;
+const PEER_POLL = 100;
 
 export class Departure {
   private readonly kernel: BareKernel;
   private readonly local: LocalShards;
   private readonly peers: Peers | undefined;
   private readonly catalogue: Catalogue;
+  private work: Promise<unknown> | undefined = undefined;
 
   constructor(kernel: BareKernel, local: LocalShards, peers: Peers | undefined, catalogue: Catalogue) {
     this.kernel = kernel;
@@ -32,19 +36,37 @@ export class Departure {
     return () => Math.max(0, end - timers.now());
   }
 
-  /** Waits for the steps until other hosts can save their results. No further step starts meanwhile. */
-  async finishInPlace(timeLeft: () => number): Promise<void> {
-    while (timeLeft() > 0 && !(await this.local.finishWork(Math.min(GRACE, timeLeft())))) {
+  /** Adds work that ends by itself, and needs a host for its results. */
+  waitFor(work: Promise<unknown>): void {
+    this.work ??= work.finally(() => (this.work = undefined));
+  }
+
+  /** Waits for steps and jobs until other hosts can save their results. No further step starts meanwhile. */
+  async finishInPlace(timeLeft: () => number, timeout: number): Promise<void> {
+    const { kernel } = this;
+    const end = kernel.timers.now() + timeout * SHARE;
+    do {
+      if (timeLeft() === 0 || (await this.local.finishWork(Math.min(GRACE, timeLeft())))) {
+        if (this.work !== undefined) await within(kernel, GRACE, this.work);
+        else if (this.hasDependents && kernel.timers.now() < end) await sleep(kernel, PEER_POLL);
+        else return;
+      }
       await this.peers?.refreshAgain();
-      if (this.hasSuccessors) return;
-    }
+    } while (!this.hasSuccessors);
+  }
+
+  /** Whether a host has handed over types that this one lists, and may still be finishing their work. */
+  private get hasDependents(): boolean {
+    const own = typesOf(this.catalogue);
+    const leaving = this.peers?.all.filter(({ status, isInContact }) => status.isLeaving && isInContact) ?? [];
+    return leaving.some(({ status }) => typesOf(status.catalogue).some((type) => own.includes(type)));
   }
 
   private get hasSuccessors(): boolean {
     const staying = this.peers?.all.filter(
       ({ status }) => !(status.isStopping || status.isLeaving || status.cannotHost),
     );
-    const types = new Set(staying?.flatMap(({ status }) => status.catalogue?.definitions.map(([type]) => type) ?? []));
+    const types = new Set(staying?.flatMap(({ status }) => typesOf(status.catalogue)));
     return this.catalogue.definitions.every(([type]) => types.has(type));
   }
 }

@@ -9,6 +9,7 @@ function setUp() {
     owned,
     owns: (shard: number) => owned.has(shard),
     leaseOf: (shard: number) => [shard, owned.get(shard)?.epoch],
+    movable: async (shards: readonly number[]) => shards,
     async releaseSome(shards: readonly number[]) {
       await new Promise(setImmediate);
       for (const shard of shards) owned.delete(shard);
@@ -16,9 +17,15 @@ function setUp() {
     },
   };
   const kernel = { timers: { now: () => 0 } };
-  const handovers = new Handovers(kernel as never, local as never, { process: 'a' } as never, {} as never, 1_000);
+  const handovers = new Handovers(
+    kernel as never,
+    local as never,
+    { process: 'a', all: [] } as never,
+    {} as never,
+    1_000,
+  );
   const grant = (to: string, shards: number[]) =>
-    handovers.grant(to, shards, { ownerOf: () => to } as unknown as Placement);
+    handovers.grant(to, shards, { ownerOf: () => to } as unknown as Placement, true);
   const reclaim = (shards: number[]) => handovers.reserve('a', shards, (free) => handovers.releaseSome(free));
   return { handovers, owned, grant, reclaim };
 }

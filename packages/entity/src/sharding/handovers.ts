@@ -2,10 +2,11 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
-import type { Placement } from '../routing/catalogue.ts';
+import { type Placement, typesOf } from '../routing/catalogue.ts';
 import { ALL_SHARDS } from '../routing/placement.ts';
+import type { Moving } from '../routing/protocol.ts';
 import type { PeerStatus } from './actors.ts';
-import type { Lending } from './lending.ts';
+import type { Lending, Outdated } from './lending.ts';
 import type { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 
@@ -13,6 +14,8 @@ import type { Peers } from './peers.ts';
 export const MOVES_MAX: Threshold = threshold('entity.coordinator.movesMax', 8, [2, 4]);
 /** The time that a node or peer gets to answer, beyond its handoff, in milliseconds. */
 export const GRACE = 1_000;
+/** How long work that has a host waits for the running handlers of other types in its shard, in milliseconds. */
+const POSTPONE_MAX = 10_000;
 
 /** A shard that this process should own, with the process that owns it now. */
 export interface Wanted {
@@ -32,6 +35,8 @@ export class Handovers {
   private recent: (Move & { readonly until: number })[] = [];
   /** The shards that are reserved for their next claimant. */
   private readonly reserved = new Map<number, Move>();
+  /** When each shard's loans began to need an urgent change. */
+  private urgentSince = new Map<number, number>();
 
   constructor(kernel: BareKernel, local: LocalShards, peers: Peers, lending: Lending, handoffTimeout: number) {
     this.kernel = kernel;
@@ -85,11 +90,18 @@ export class Handovers {
   }
 
   /** Releases some of the shards that should belong to the process `to`, and resolves with them. */
-  async grant(to: string, shards: readonly number[], placement: Placement): Promise<readonly number[]> {
+  async grant(
+    to: string,
+    shards: readonly number[],
+    placement: Placement,
+    canHost: boolean,
+  ): Promise<readonly number[]> {
     const { local, peers } = this;
     const theirs = shards.filter((shard) => local.owns(shard) && placement.ownerOf(shard, peers.process) === to);
+    const taker = peers.all.find(({ status }) => status.process === to);
+    const moving = canHost && taker ? typesOf(taker.status.catalogue) : undefined;
     return await this.reserve(to, theirs, async (free) => {
-      const released = await this.releaseSome(free);
+      const released = await this.releaseSome(free, moving);
       const until = this.kernel.timers.now() + GRACE;
       for (const shard of released) this.recent.push({ ...(this.reserved.get(shard) as Move), until });
       return released;
@@ -118,10 +130,21 @@ export class Handovers {
   }
 
   /** Like that of `LocalShards`, but it first recalls the loans. Their calls then wait, so all these shards are released. */
-  async releaseSome(shards: readonly number[]): Promise<readonly number[]> {
+  async releaseSome(candidates: readonly number[], moving?: Moving): Promise<readonly number[]> {
     const { local } = this;
-    if (!shards.some((shard) => local.owned.get(shard)?.lent !== undefined)) return await local.releaseSome(shards);
-    await this.lending.recall(shards, this.timeout);
-    return await local.releaseAll(shards);
+    const shards = await local.movable(candidates, moving);
+    if (!shards.some((shard) => local.owned.get(shard)?.lent !== undefined))
+      return await local.releaseSome(shards, moving);
+    return await local.releaseAll(await this.lending.recall(shards, this.timeout, moving), moving);
+  }
+
+  /** Returns the shards to claim again next. Those that have been postponed for too long move in any case. */
+  nextClaims(outdated: readonly Outdated[]): [shards: number[], moving: Moving] {
+    const now = this.kernel.timers.now();
+    const urgent = outdated.filter(({ isUrgent }) => isUrgent);
+    this.urgentSince = new Map(urgent.map(({ shard }) => [shard, this.urgentSince.get(shard) ?? now]));
+    const overdue = [...this.urgentSince].flatMap(([shard, since]) => (now - since >= POSTPONE_MAX ? [shard] : []));
+    if (overdue.length > 0) return [overdue, undefined];
+    return [outdated.map(({ shard }) => shard), [...new Set(outdated.flatMap(({ moving }) => moving))]];
   }
 }

@@ -2,21 +2,31 @@
  * Lends the types that a shard's owner should not run to other hosts, and borrows types from other owners.
  *
  * A borrower writes under the owner's epoch, so the store's fence covers both. Each entity still has one writer in an
- * epoch: the owner fixes its loans when it claims the shard, a loan names one start of one process, and that process
- * accepts it once. Any change of a loan therefore needs a new claim, which fences the former borrower.
+ * epoch: the owner lends only types that it has not run in that epoch, a loan names one start of one process, and that
+ * process accepts it once. Ending a loan therefore needs a new claim, which fences the former borrower.
  */
 
 import type { Loans, Placement } from '../routing/catalogue.ts';
-import type { Lease } from '../routing/protocol.ts';
+import type { Lease, Moving } from '../routing/protocol.ts';
 import type { OpenEntityStore } from '../store/entity-store.ts';
 import type { PeerStatus } from './actors.ts';
 import type { LocalShards } from './local-shards.ts';
 import type { Peers } from './peers.ts';
 
+const NO_LOANS: Loans = new Map();
+
 type Offer = NonNullable<PeerStatus['lent']>[number];
 
-const isSame = (a: Loans, b: Loans | undefined): boolean =>
-  a.size === (b?.size ?? 0) && a.entries().every(([type, to]) => b?.get(type) === to);
+/** A shard whose loans must change, or were returned. */
+export interface Outdated {
+  readonly shard: number;
+  readonly loans: Loans;
+  readonly moving: readonly string[];
+  /** Whether the work of some type waits for the change. */
+  readonly isUrgent: boolean;
+  /** Whether it only gives types that this process does not list to new borrowers, which needs no claim. */
+  readonly isAddition: boolean;
+}
 
 export class Lending {
   private readonly local: LocalShards;
@@ -56,14 +66,21 @@ export class Lending {
     return this.accepting === undefined ? this.offers.flatMap(({ leases }) => leases.filter(isReturned)) : [];
   }
 
-  /** Returns this process's shards that need a new claim, because their loans must change or were returned. */
-  outdated(placement: Placement): number[] {
+  /** @param listed The types that this process lists. */
+  outdated(placement: Placement, listed: readonly string[]): Outdated[] {
     const returned = new Set(this.peers.all.flatMap(({ status }) => status.returned?.map(String) ?? []));
-    const isOutdated = (shard: number, epoch: number, lent: Loans | undefined): boolean =>
-      returned.has(`${[shard, epoch]}`) || !isSame(placement.loansOf(shard, this.peers.process, lent), lent);
-    return [...this.local.owned].flatMap(([shard, { epoch, lent, borrowed }]) =>
-      borrowed === undefined && isOutdated(shard, epoch, lent) ? [shard] : [],
-    );
+    return [...this.local.owned].flatMap(([shard, { epoch, lent = NO_LOANS, borrowed }]) => {
+      if (borrowed !== undefined) return [];
+      const loans = placement.loansOf(shard, this.peers.process, lent);
+      const moving = [...lent.keys(), ...loans.keys()].filter((type) => lent.get(type) !== loans.get(type));
+      const isReturned = returned.has(`${[shard, epoch]}`);
+      if (moving.length === 0 && !isReturned) return [];
+      const isStranded = (type: string): boolean => placement.mustLeave(type, lent.get(type) ?? this.id);
+      const isNew = (type: string): boolean =>
+        !lent.has(type) && !listed.includes(type) && lent.values().every((to) => to !== loans.get(type));
+      const isUrgent = (isReturned && loans.size > 0) || moving.some(isStranded);
+      return [{ shard, loans, moving, isUrgent, isAddition: !isReturned && moving.every(isNew) }];
+    });
   }
 
   /** Starts to serve the new loans to this process. Resolves with whether there were any. */
@@ -86,25 +103,30 @@ export class Lending {
     return true;
   }
 
-  /** Stops serving loans, and resolves when their changes are saved. */
-  async giveBack(leases: readonly Lease[]): Promise<void> {
+  /** Stops serving loans, and resolves when their changes are saved, with the shards that must not move yet. */
+  async giveBack(leases: readonly Lease[], moving: Moving): Promise<number[]> {
     const { local, accepted } = this;
     for (const [shard, epoch] of leases) accepted.set(shard, Math.max(epoch, accepted.get(shard) ?? 0));
     await this.accepting;
     const isHeld = ([shard, epoch]: Lease): boolean => local.owned.get(shard)?.epoch === epoch;
-    await local.releaseAll(leases.filter(isHeld).map(([shard]) => shard));
+    const held = (): number[] => leases.filter(isHeld).map(([shard]) => shard);
+    await local.releaseAll(await local.movable(held(), moving), moving);
+    return moving === undefined ? [] : held();
   }
 
-  /** Asks the borrowers of these shards to stop, so that the next claim makes none of their calls fail. */
-  async recall(shards: readonly number[], timeout: number): Promise<void> {
+  /** Asks the borrowers to stop, so that the next claim makes none of their calls fail. Resolves with the freed shards. */
+  async recall(shards: readonly number[], timeout: number, moving: Moving): Promise<number[]> {
     const { local, peers } = this;
     const recalls = peers.all.flatMap(({ ref, status: { catalogue }, isInContact }) => {
       const isLent = (shard: number): boolean =>
-        (local.owned.get(shard)?.lent?.values() ?? []).some((to) => to === catalogue?.id);
+        (local.owned.get(shard)?.lent?.values() ?? []).some((to) => to === catalogue.id);
       const leases = isInContact ? shards.filter(isLent).map(local.leaseOf) : [];
-      return leases.length === 0 ? [] : [peers.unlessGone(ref, ref.ask.changed({ op: 'recall', leases }, { timeout }))];
+      return leases.length === 0
+        ? []
+        : [peers.unlessGone(ref, ref.ask.changed({ op: 'recall', leases, moving }, { timeout }))];
     });
-    await Promise.allSettled(recalls);
+    const kept = (await Promise.all(recalls.map((recall) => recall.catch(() => [])))).flat();
+    return shards.filter((shard) => !kept.includes(shard));
   }
 
   private get offers(): Offer[] {

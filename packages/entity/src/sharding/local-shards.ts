@@ -3,18 +3,19 @@
 import type { Context, Ref } from '@troupe/actors';
 import type { BareKernel, Channel } from '@troupe/actors/host';
 import { channelOf } from '../namespaces.ts';
-import { ALL_SHARDS } from '../routing/placement.ts';
+import { ALL_SHARDS, shardOf } from '../routing/placement.ts';
 import type {
   HostMessage,
   HostRef,
   HostSettings,
   HostShards,
   Lease,
+  Moving,
   NodeLoad,
   StuckHandler,
   Terms,
 } from '../routing/protocol.ts';
-import { isServed } from '../routing/protocol.ts';
+import { isServed, postponesMove } from '../routing/protocol.ts';
 import type { StoreIdentity } from '../store/entity-store.ts';
 import { EntityHost, type HostProtocol } from './actors.ts';
 import { balance } from './balance.ts';
@@ -195,16 +196,16 @@ export class LocalShards {
   }
 
   /**
-   * Releases at least one of the owned shards in the list, and resolves with those that it released. They are on one
+   * Releases some of the owned shards in the list, and resolves with those that it released. They are on one
    * node, and were ready together, so a slow entity does not keep other shards from their new owners. A node that is
    * hung is waited for until it is terminated.
    */
-  async releaseSome(candidates: readonly number[]): Promise<readonly number[]> {
+  async releaseSome(candidates: readonly number[], moving?: Moving): Promise<readonly number[]> {
     const node = candidates.map((shard) => this.owned.get(shard)?.node).find((each) => each !== undefined);
     if (node === undefined) return [];
     const leases = candidates.filter((shard) => this.owned.get(shard)?.node === node).map(this.leaseOf);
     const released = (await this.channel
-      .call(node, { op: 'entity-release', leases, timeout: this.settings.handoffTimeout })
+      .call(node, { op: 'entity-release', leases, timeout: this.settings.handoffTimeout, moving })
       .catch(() => leases)) as readonly Lease[];
     this.forget(released);
     // A shard that was lost and claimed again in the meantime is still being served.
@@ -212,15 +213,35 @@ export class LocalShards {
   }
 
   /** Releases those of the shards that this process serves, and resolves with them. */
-  async releaseAll(shards: readonly number[]): Promise<readonly number[]> {
+  async releaseAll(shards: readonly number[], moving?: Moving): Promise<readonly number[]> {
     const released: number[] = [];
-    for (let left = shards; left.some((shard) => this.owned.has(shard)); ) {
-      const some = await this.releaseSome(left);
-      if (some.length === 0) break;
-      released.push(...some);
-      left = left.filter((shard) => !some.includes(shard));
-    }
+    for (let left of Map.groupBy(shards, (shard) => this.owned.get(shard)?.node).values())
+      while (left.some((shard) => this.owned.has(shard))) {
+        const some = await this.releaseSome(left, moving);
+        if (some.length === 0) break;
+        released.push(...some);
+        left = left.filter((shard) => !some.includes(shard));
+      }
     return released;
+  }
+
+  /** Leaves out the shards that a slow handler keeps from moving. */
+  async movable(shards: readonly number[], moving: Moving): Promise<readonly number[]> {
+    if (moving === undefined || shards.length === 0) return shards;
+    const slow = (await this.stuck(this.settings.handoffTimeout)).filter(({ type }) => postponesMove(type, moving));
+    const busy = new Set(slow.map(({ type, key }) => shardOf(type, key)));
+    return shards.filter((shard) => !busy.has(shard));
+  }
+
+  /** Changes the loans of a shard within its epoch. Resolves with whether its node could. */
+  async lend(shard: number, lent: Terms['lent']): Promise<boolean> {
+    const [before, lease] = [this.owned.get(shard), this.leaseOf(shard)];
+    if (before === undefined) return false;
+    const isLent = await this.channel
+      .call(before.node, { op: 'entity-lend', lease, terms: { lent } })
+      .catch(() => false);
+    if (isLent && this.owned.get(shard) === before) this.owned.set(shard, { ...before, lent });
+    return isLent === true;
   }
 
   /** Makes the nodes start no further step. Resolves with whether the running ones have finished within `timeout`. */

@@ -1,9 +1,10 @@
 /** The main node's list of the work that this process has met and cannot do. It is published with the catalogue. */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
-import type { Need } from '../routing/placement.ts';
+import { type Catalogue, type Need, REQUIRED } from '../routing/placement.ts';
 
 /** How long a need keeps its type away from this process after it was last met, in milliseconds. */
 const RETENTION = 600_000;
@@ -22,15 +23,21 @@ interface Entry {
 export class Needs {
   private readonly kernel: BareKernel;
   private readonly entries = new Map<string, Entry>();
+  private readonly required: readonly Need[];
 
-  constructor(kernel: BareKernel) {
+  constructor(kernel: BareKernel, { definitions }: Catalogue) {
+    this.required = definitions.flatMap(([type, , handlers]) =>
+      handlers.filter((handler) => handler.startsWith(REQUIRED)).map((handler) => ({ type, handler })),
+    );
     this.kernel = kernel;
   }
 
   get all(): Need[] {
     const now = this.kernel.timers.now();
     for (const [key, { until }] of this.entries) if (until <= now) this.entries.delete(key);
-    return Array.from(this.entries.values(), ({ need, savedUntil }) => ({ ...need, isSaved: savedUntil > now }));
+    const met = Array.from(this.entries.values(), ({ need, savedUntil }) => ({ ...need, isSaved: savedUntil > now }));
+    // Release 0.4 has no such handlers, and would lose all its shards at once.
+    return clusterSupports(this.kernel, '0.5') ? [...this.required, ...met] : met;
   }
 
   /**

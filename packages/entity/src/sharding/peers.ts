@@ -7,7 +7,6 @@
  */
 
 import type { AnyRef, Cluster, System } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { clientHost } from '@troupe/service-kit';
 import { DEFAULT_NAMES, type ServiceKind } from '../namespaces.ts';
@@ -151,8 +150,6 @@ export class Peers {
    */
   async poll(own: PeerStatus, isFailing: boolean): Promise<void> {
     const { activity, refs } = this;
-    // Release 0.3 always asks, and does not notify.
-    if (!clusterSupports(this.system, '0.4')) return await this.refresh();
     if (activity.mustNotify(own) && this.ownClient === undefined)
       for (const ref of [...refs, ...this.clients]) void this.notify(ref);
     if (isFailing || !this.haveAnswered || !this.areInContact || this.hasGivenUp) activity.onChange();

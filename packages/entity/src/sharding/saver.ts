@@ -13,11 +13,13 @@ import { threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
 import type { Output } from '../delivery/work.ts';
-import { namespaceOf } from '../namespaces.ts';
+import { namespaceOf, partOf } from '../namespaces.ts';
 import { packChanges } from '../routing/packed-changes.ts';
 import { type CoordinatorMessage, type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
+import { StagingLink } from '../store/postgres-staging.ts';
+import { erasuresOf } from '../store/restored-staging.ts';
 import { Progress } from '../waiting.ts';
 
 const BATCH_BYTES = threshold('entity.saver.batchBytes', 2 ** 22, [1, 64, 1_024]);
@@ -167,11 +169,13 @@ export class Saver {
       if (bytes >= BATCH_BYTES.value || entries.length >= BATCH_ENTITIES.value) break;
       assert(!activation.isSaving, 'an entity to be in one batch at a time');
       const { contents } = activation;
-      const change = contents.isDirty ? contents.takeChange() : undefined;
+      const change = contents.isDirty ? takeChange(activation) : undefined;
       const { outputs } = activation;
       activation.outputs = [];
       bytes += change?.record?.length ?? 0;
       if (change?.items !== undefined) for (const [key, value] of change.items) bytes += itemSize(key, value);
+      if (change?.staged !== undefined)
+        for (const [, random, message] of change.staged) bytes += itemSize(random, message);
       if (change !== undefined) this.lazy.delete(activation);
       entries.push({ activation, state: contents.state, outputs, change });
       activation.savingOutputs = outputs;
@@ -191,6 +195,9 @@ export class Saver {
       for (const change of entry.activation.contents.indexRow?.around(entry.change) ?? [entry.change]) {
         changes.push(change);
         writes.push(entry);
+        if (change.taken === undefined || partOf(this.kernel, StagingLink, namespaceOf(change.type)).target) continue;
+        changes.push(...erasuresOf(change));
+        writes.push(...change.taken.map(() => entry));
       }
     }
     const reads = !this.isExclusive ? entries.filter(({ change }) => change === undefined) : [];
@@ -229,4 +236,14 @@ export class Saver {
     }
     this.progress.notify();
   }
+}
+
+/** Returns an entity's next change, with the staged rows that it adds and deletes. */
+function takeChange({ contents }: Activation): EntityChange {
+  const [change, { inbox, outbox }] = [contents.takeChange(), contents];
+  if ((inbox?.staged ?? inbox?.taken ?? outbox?.staged) === undefined) return change;
+  const [staged, taken] = [[inbox, outbox].flatMap((each) => each?.staged?.rows ?? []), inbox?.taken ?? []];
+  if (inbox !== undefined) inbox.staged = inbox.taken = undefined;
+  if (outbox !== undefined) outbox.staged = undefined;
+  return { ...change, staged, taken };
 }

@@ -2,7 +2,7 @@
 
 import type { Context } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
-import { clusterSupports, Defaults } from '@troupe/actors/internal';
+import { Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Caller } from '@troupe/service-kit/internal';
 import { Activation } from '../activation/activation.ts';
@@ -31,7 +31,9 @@ import {
   isCall,
   isServed,
   type Lease,
+  type Moving,
   Outcome,
+  postponesMove,
   type Terms,
 } from '../routing/protocol.ts';
 import { Router } from '../routing/router.ts';
@@ -52,7 +54,7 @@ const REFUNDS_MAX = 10_000;
 
 interface Shard {
   readonly epoch: number;
-  readonly terms: Terms;
+  terms: Terms;
   isOpen: boolean;
   held: HeldCalls | undefined;
   readonly activations: Set<Activation>;
@@ -128,8 +130,9 @@ export class ShardHost implements Surroundings, KernelListener {
       'entity-end-work': { fields: [], handle: (_from, { timeout }) => this.lasting.end(timeout) },
       'entity-release': {
         fields: [['leases', list]],
-        handle: (_from, { leases, timeout }) => this.releaseSome(leases, timeout),
+        handle: (_from, { leases, timeout, moving }) => this.releaseSome(leases, timeout, moving),
       },
+      'entity-lend': { fields: [['lease', list]], handle: (_from, { lease, terms }) => this.lend(lease, terms) },
       'entity-revoke': {
         fields: [['leases', list]],
         handle: (_from, { leases }) => {
@@ -176,7 +179,7 @@ export class ShardHost implements Surroundings, KernelListener {
   }
 
   get lacksStoreId(): boolean {
-    return this.identity === undefined && this.kind !== 'durable' && clusterSupports(this.kernel, '0.3');
+    return this.identity === undefined && this.kind !== 'durable';
   }
 
   /** Returns the id of the store that numbers the messages of a type's entities. */
@@ -214,9 +217,9 @@ export class ShardHost implements Surroundings, KernelListener {
     const shard = this.shards.get(number);
     if (shard?.epoch !== epoch || !shard.isOpen || !isServed(name, shard.terms)) return answer(reply, [Outcome.Moved]);
     const type = this.types.get(name);
-    const isKnown = isWakeUp || (type !== undefined && (kind === null || type.handlers.has(kind)));
+    if (type === undefined && !isWakeUp) return void this.onUnlisted(call, reply);
+    const isKnown = kind === null || type?.handlers.has(kind) === true;
     if (!stays && (!isKnown || shard.held !== undefined) && this.hold(shard, id, isKnown, call, reply)) return;
-    if (type === undefined && !isWakeUp) return answer(reply, [Outcome.Error, notListed(name, this.kind)]);
     const { active } = this.table;
     let activation = active.get(id);
     if (activation !== undefined) active.delete(id);
@@ -244,9 +247,24 @@ export class ShardHost implements Surroundings, KernelListener {
     this.schedule(activation);
   }
 
+  /** The caller waits for a host, unless no process has ever listed the type. An outbox does its own waiting. */
+  private async onUnlisted([, type, , kind, payload]: Call, reply: DeferredReply): Promise<void> {
+    const mayWait = this.codeWaits.isInCluster && (kind !== null || (payload as Command).op !== 'deliver');
+    const waits = mayWait && (await this.router.coordinator.call(0, { op: 'entity-knows', type }).catch(() => true));
+    answer(reply, [waits ? Outcome.Moved : Outcome.Error, notListed(type, this.kind)]);
+  }
+
+  /** An entity of an unlisted type is in memory only to postpone its wake-up, which is a write. */
+  private lend(lease: Lease, terms: Terms): boolean {
+    const shard = this.held(lease);
+    if (!shard?.isOpen || shard.activations.values().some(({ type }) => !isServed(type.name, terms))) return false;
+    shard.terms = terms;
+    return true;
+  }
+
   private hold(shard: Shard, id: string, isKnown: boolean, call: Call, reply: DeferredReply): boolean {
     const [, type, , kind] = call;
-    const need = isKnown ? undefined : { type, ...(this.types.has(type) && { handler: kind as string }) };
+    const need = isKnown ? undefined : { type, handler: kind as string };
     shard.held ??= new HeldCalls(this.codeWaits, (...again) => this.receive(...again));
     return this.kernel.current.as(undefined, () => shard.held?.hold(id, need, call, reply) === true);
   }
@@ -296,21 +314,22 @@ export class ShardHost implements Surroundings, KernelListener {
     for (const work of this.lasting.running) void work.interrupt();
   }
 
-  /** Stops serving the shards that are quiet first, or all of them after `timeout`. Resolves with their leases. */
-  private async releaseSome(leases: readonly Lease[], timeout: number): Promise<readonly Lease[]> {
+  /** Stops serving the shards that are quiet first, or those that may move after `timeout`. Resolves with their leases. */
+  private async releaseSome(leases: readonly Lease[], timeout: number, moving: Moving): Promise<readonly Lease[]> {
     await until(this.kernel, timeout, () => leases.some((lease) => this.isQuiet(lease)));
     const quiet = leases.filter((lease) => this.isQuiet(lease));
-    const released = quiet.length > 0 ? quiet : leases;
+    const released =
+      quiet.length > 0 ? quiet : leases.filter((lease) => this.isQuiet(lease, (type) => postponesMove(type, moving)));
     await this.release(released, timeout, 'moved');
     return released;
   }
 
   /** Whether no handler of a shard is awaiting. One that is may be waiting for another entity of the same shard. */
-  private isQuiet(lease: Lease): boolean {
+  private isQuiet(lease: Lease, counts = (_type: string): boolean => true): boolean {
     return (
       this.held(lease)
         ?.activations.values()
-        .every(({ awaiting }) => awaiting.length === 0) ?? true
+        .every(({ type, awaiting }) => awaiting.length === 0 || !counts(type.name)) ?? true
     );
   }
 

@@ -3,18 +3,22 @@
 import type { BareKernel } from '@troupe/actors/host';
 import { stopped } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
-import type { OpenEntityStore } from '../store/entity-store.ts';
 import type { Intake } from '../store/postgres-intake.ts';
 import type { Staging } from '../store/postgres-staging.ts';
+import type { Coordinating } from './coordinator-link.ts';
 
-const OF_STAGING = ['insert', 'insertFirst', 'findFirst', 'backlog'] as const;
-
-export interface StagingCalls
-  extends Pick<Intake, 'prepare' | 'view' | 'collect' | 'collectAll' | 'reserve' | 'append'>,
-    Pick<Staging, (typeof OF_STAGING)[number]> {
-  /** Whether a process that is not stopping can host the entities of a type. */
-  hasHost(type: string): boolean;
+export interface Poller {
+  pollSoon(): void;
+  /** Makes the process that is responsible for a type poll soon. */
+  wake(type: string): void;
+  /** Resolves with whether the rows for an entity, or without a key for the whole type, were taken in time. */
+  untilTaken(type: string, key: string | undefined, timeout: number): Promise<boolean>;
 }
+
+export type StagingCalls = Pick<Intake, 'prepare' | 'view' | 'collect' | 'append'> &
+  Pick<Staging, 'insert' | 'insertFirst'> &
+  Pick<Coordinating, 'hasHostFor'> &
+  Poller;
 
 export type StagingMessage = {
   readonly op: 'entity-staging';
@@ -22,18 +26,14 @@ export type StagingMessage = {
   readonly args: readonly unknown[];
 };
 
-export function serveStaging(
-  kernel: BareKernel,
-  namespace: Namespace,
-  started: () => { readonly store: OpenEntityStore; hasHostFor(type: string): boolean },
-): void {
+export function serveStaging(kernel: BareKernel, namespace: Namespace, started: () => Coordinating): void {
   const handle = (_from: number, { method, args }: StagingMessage): unknown => {
     const coordinator = started();
-    if (method === 'hasHost') return coordinator.hasHostFor(args[0] as string);
-    const { staging } = coordinator.store;
-    const target = (OF_STAGING.includes(method as never) ? staging : staging?.intake) as StagingCalls | undefined;
+    const { store, poller, wrongStore } = coordinator;
+    if (wrongStore !== undefined) throw wrongStore;
+    const target = [coordinator, poller, store.staging, store.staging?.intake].find((each) => each && method in each);
     if (target === undefined) throw stopped();
-    return Reflect.apply(target[method], target, args);
+    return Reflect.apply((target as StagingCalls)[method], target, args);
   };
   register<StagingMessage>(kernel, namespace, { 'entity-staging': { fields: [['args', Array.isArray]], handle } });
 }

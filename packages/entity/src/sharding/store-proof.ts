@@ -50,7 +50,7 @@ export class StoreProof {
     const isClient = peers.cluster.role === 'client';
     // A Raft group checks its own members, and a client writes only staged messages.
     const isChecked = store.acceptsAnyType === true && store.group === undefined && (!isClient || store.staging);
-    const able = peers.all.filter(({ status }) => isChecked && status.catalogue !== undefined && !status.cannotHost);
+    const able = peers.all.filter(({ status }) => isChecked && !status.cannotHost);
     const owners = able.filter(({ status, isInContact }) => isInContact && ownsShards(status));
     const witnesses = owners.length > 0 ? owners.slice(0, WITNESSES_MAX.value) : able;
     const asking = this.askAll(peers, witnesses);
@@ -58,7 +58,8 @@ export class StoreProof {
     const answers = await (isClient ? asking.catch(() => [true]) : asking);
     const isConfirmed = owners.length > 0 ? answers.includes(true) : answers.every((answer) => answer === true);
     this.isInDoubt = !isConfirmed;
-    this.isDone = isConfirmed && peers.haveAnswered;
+    // Hosts do not see clients, so a client that has started first must check when they arrive.
+    this.isDone = isConfirmed && peers.haveAnswered && !(isClient && witnesses.length === 0);
     const other = isConfirmed ? undefined : witnesses[answers.indexOf(false)];
     if (other !== undefined) throw this.otherStore(other.status, 'another store', 'the same store, and not a copy');
   }
@@ -78,7 +79,7 @@ export class StoreProof {
     return answers;
   }
 
-  /** This check also works with release 0.3. */
+  /** This check needs no write. */
   private mustHaveSameTables(peers: Peers): void {
     const own = this.store.staging?.target.token;
     const others = peers.all.map(({ status }) => status).filter(({ store }) => store !== undefined);

@@ -8,7 +8,7 @@
  */
 
 import type { BackupSource, MemberGroup, RequestOptions } from '@troupe/service-kit';
-import type { Staging } from './postgres-staging.ts';
+import type { NewStagedRow, StagedId, Staging } from './postgres-staging.ts';
 
 /** The number of shards. It is part of the stored format. */
 export const SHARDS = 256;
@@ -51,6 +51,10 @@ export interface EntityChange extends EntityId {
    * and all items together at most 8 MiB.
    */
   readonly items?: readonly ItemChange[] | undefined;
+  /** @internal The rows to add to PostgreSQL's staging table, in order. */
+  readonly staged?: readonly NewStagedRow[];
+  /** @internal The staged rows to delete, because they are now in this entity's inbox. */
+  readonly taken?: readonly StagedId[];
 }
 
 /** A write of one item. An undefined value deletes it. */
@@ -171,7 +175,7 @@ export interface OpenEntityStore extends EntityStore {
   trimLog?(options: RequestOptions): Promise<void>;
   /** @internal The Raft group of a replicated store. */
   readonly group?: MemberGroup;
-  /** @internal The messages that applications have written in their own transactions. */
+  /** @internal The messages that applications and entities have added in their own commits. */
   readonly staging?: Staging;
   /** @internal */
   readonly presence?: Presence;

@@ -1,10 +1,17 @@
 /** Writes records that belong to no entity, and that any process may therefore write without owning their shard. */
 
+import { namespaceOf, qualified } from '../namespaces.ts';
 import type { EntityId, EntityStore } from './entity-store.ts';
 import { storeError } from './errors.ts';
 
 const SHARD = 0;
 const ATTEMPTS_MAX = 5;
+
+/** Returns the record which shows that a process has listed a type. */
+export const definitionRecordOf = (type: string): EntityId => ({
+  type: qualified(namespaceOf(type), '#definition'),
+  key: type,
+});
 
 /**
  * Saves records under the shard's current epoch. An undefined record is erased. The store must accept any type.

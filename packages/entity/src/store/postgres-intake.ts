@@ -9,8 +9,6 @@
 
 import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { pack } from 'msgpackr';
-import { qualified, RELAY_NAME } from '../namespaces.ts';
 import { NEW_COLLECTION } from './postgres-statements.ts';
 import type { Query } from './postgres-tables.ts';
 import { textBytes, textOf } from './text-bytes.ts';
@@ -21,10 +19,9 @@ export const INTAKE_PREFIX = '#q/';
 export const INTAKE_DIGITS = 16;
 /** Follows the key of an item in that of its marker. */
 export const INTAKE_MARKER = '.';
-/** Follows the type of a staged row that `collect` moves to the intake. No relay reads such a row. */
+/** Follows the type of a staged row that `collect` moves to the intake. */
 export const DIRECT = ' direct';
 
-const RELAY = qualified('queue', RELAY_NAME);
 const MOVES_MAX = threshold('entity.postgres-intake.movesMax', 256, [1, 2, 5]);
 
 /** An item that is written with a message. Its value is `head`, followed by the digits of the message's id. */
@@ -43,8 +40,6 @@ export interface IntakeBatch {
   /** The keys of the items that must not exist, unless they have one of the `ignored` values. */
   readonly absent: readonly string[];
   readonly ignored: readonly Uint8Array[];
-  /** Whether it must follow the messages of the relay. The outcome is `relaying` while there are any. */
-  readonly isOrdered: boolean;
 }
 
 export type Appended =
@@ -52,7 +47,7 @@ export type Appended =
   | { readonly outcome: 'stored'; readonly position: number; readonly lastId: number }
   | { readonly outcome: 'found'; readonly items: readonly (readonly [key: string, value: Uint8Array])[] }
   | { readonly outcome: 'unknown'; readonly error: unknown }
-  | { readonly outcome: 'full' | 'relaying' };
+  | { readonly outcome: 'full' };
 
 /** A queue at one moment. */
 export interface IntakeView {
@@ -64,14 +59,11 @@ export interface IntakeView {
   readonly staged: number;
 }
 
-/** The path of the oldest committed messages that are neither admitted nor in the intake. */
-type Backlog = 'relay' | 'direct' | null;
-
 interface Head {
   readonly type: string;
   /** The position of the last message, or 0 if the owner has taken it. */
   readonly position: number;
-  readonly backlog: Backlog;
+  readonly hasStaged: boolean;
 }
 
 export const bytes = (value: Uint8Array): string =>
@@ -83,8 +75,6 @@ const keyOf = (position: string, id: string): string =>
 const numberAt = (key: string, index: number): string =>
   `coalesce(replace(encode(substr(${key}, ${2 * (INTAKE_PREFIX.length + index * INTAKE_DIGITS) + 1}, ${2 * INTAKE_DIGITS}),
     'escape'), E'\\\\000', '')::bigint, 0)`;
-/** The first bytes of an `InboxRow` from a queue's relay. No other row of its record has this length and sender. */
-const relayedRow = (type: string): string => bytes(pack([`${RELAY}/${type}`, 0, 0, 0, 0, 0]).subarray(0, -5));
 const KEY_BYTES = 2 * (INTAKE_PREFIX.length + 2 * INTAKE_DIGITS);
 const CLOCK_ID = '((extract(epoch FROM clock_timestamp()) * 1000000)::bigint | 1)';
 
@@ -127,74 +117,32 @@ export class Intake {
 
   /** Returns those of the queues that have messages which their owners have not taken. */
   async waiting(types: readonly string[]): Promise<Head[]> {
-    return (await this.heads(types)).filter(({ position, backlog }) => position > 0 || backlog === 'direct');
+    const rows = types.map((type) => `(${quoted(type)}, ${text(type)})`);
+    const heads = await this.query<Head>(`SELECT name AS type, ${this.hasStaged('name')} AS "hasStaged",
+        coalesce((SELECT ${numberAt('last', 0)} FROM (${this.lastOf('stored')}) AS queue WHERE octet_length(last) = ${KEY_BYTES}), 0)::float8 AS position
+      FROM (VALUES ${rows.join()}) AS wanted (name, stored)`);
+    return heads.filter(({ position, hasStaged }) => position > 0 || hasStaged);
   }
 
-  /**
-   * Returns the position up to which the owner must read to have all committed messages, or 0 if it has them. It leaves
-   * out those of the relay, and the direct rows behind them.
-   */
+  /** Returns the position up to which the owner must read to have all committed messages, or 0 if it has them. */
   async collect(type: string): Promise<number> {
-    const [head] = (await this.heads([type])) as [Head];
-    return await this.collectFrom(head);
+    const [head] = await this.waiting([type]);
+    return head?.hasStaged ? await this.moveStaged(type) : (head?.position ?? 0);
   }
 
-  /** Like `collect`, but returns undefined instead of leaving messages out. */
-  async collectAll(type: string): Promise<number | undefined> {
-    const [head] = (await this.heads([type])) as [Head];
-    return head.backlog === 'relay' ? undefined : await this.collectFrom(head);
-  }
-
-  /**
-   * Like `collectAll`, but first writes the items that do not exist. Every batch is then either before the returned position,
-   * or finds them. They need not be durable, because a restart of the server ends the owner's lease.
-   */
-  async reserve(type: string, keys: readonly string[], value: Uint8Array): Promise<number | undefined> {
-    const [row] = await this.locked<Omit<Head, 'type'>>(
-      type,
-      `, ${this.backlogOf(type)} AS backlog`,
-      `written AS (
-        INSERT INTO ${this.table}_items SELECT collection, unnest(ARRAY[${keys.map(text).join()}]), ${bytes(value)} FROM tail
-        ON CONFLICT DO NOTHING)
-      SELECT position::float8, backlog, set_config('synchronous_commit', 'off', true) FROM tail`,
-    );
-    if (row?.backlog === 'relay') return undefined;
-    return row === undefined || row.backlog === 'direct' ? await this.moveStaged(type) : row.position;
-  }
-
-  /** Appends a batch after the messages of all transactions that have committed. It rejects only if nothing was stored. */
+  /** Appends a batch after all staged messages that have committed. It rejects only if nothing was stored. */
   async append(type: string, batch: IntakeBatch): Promise<Appended> {
-    let appended = await this.insert(type, batch, this.backlogOf(type));
+    let appended = await this.insert(type, batch, this.hasStaged(quoted(type)));
     while (appended === undefined) {
       await this.moveStaged(type);
-      appended = await this.insert(type, batch, `nullif(${this.backlogOf(type)}, 'direct')`);
+      appended = await this.insert(type, batch, 'false');
     }
     return appended;
   }
 
-  /** Gives the direct rows of these queues to their relays, because an owner with release 0.3 would not collect them. */
-  async redirect(types: readonly string[]): Promise<void> {
-    const statement = `UPDATE ${this.table}_staged SET type = left(type, -${DIRECT.length}) WHERE type = ANY($1)`;
-    await this.query(
-      statement,
-      types.map((type) => type + DIRECT),
-    );
-  }
-
-  private heads(types: readonly string[]): Promise<Head[]> {
-    const rows = types.map((type) => `(${quoted(type)}, ${text(type)}, ${relayedRow(type)})`);
-    return this.query<Head>(`SELECT name AS type, ${this.backlog('name', 'stored', 'relayed')} AS backlog,
-        coalesce((SELECT ${numberAt('last', 0)} FROM (${this.lastOf('stored')}) AS queue WHERE octet_length(last) = ${KEY_BYTES}), 0)::float8 AS position
-      FROM (VALUES ${rows.join()}) AS wanted (name, stored, relayed)`);
-  }
-
-  private async collectFrom({ type, position, backlog }: Head): Promise<number> {
-    return backlog === 'direct' ? await this.moveStaged(type) : position;
-  }
-
-  /** Returns undefined if the SQL expression `backlog` finds direct rows, or the queue has no collection. */
-  private async insert(type: string, batch: IntakeBatch, backlog: string): Promise<Appended | undefined> {
-    const { value, notes, positionMax, absent, ignored, isOrdered } = batch;
+  /** Returns undefined if the SQL expression `isBehind` is true, or the queue has no collection. */
+  private async insert(type: string, batch: IntakeBatch, isBehind: string): Promise<Appended | undefined> {
+    const { value, notes, positionMax, absent, ignored } = batch;
     const items = `${this.table}_items`;
     const count = notes.length;
     const noted = notes.flatMap((note, index) =>
@@ -209,24 +157,23 @@ export class Intake {
     const writeNotes = `UNION ALL SELECT collection, key, head || ${digits('id + step')}::bytea
       FROM accepted, (VALUES ${noted.join()}) AS note (key, head, step)
       ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value`;
-    type Row = { position: number; id: number; found: string | null; backlog: Backlog };
+    type Row = { position: number; id: number; found: string | null; behind: boolean };
     let row: Row | undefined;
     try {
       [row] = await this.locked<Row>(
         type,
-        `, ${isOrdered ? backlog : `nullif(${backlog}, 'relay')`} AS backlog, ${found} AS found`,
-        `accepted AS (SELECT * FROM tail WHERE backlog IS NULL AND found IS NULL AND position + ${count} <= ${positionMax}),
+        `, ${isBehind} AS behind, ${found} AS found`,
+        `accepted AS (SELECT * FROM tail WHERE NOT behind AND found IS NULL AND position + ${count} <= ${positionMax}),
         written AS (
           INSERT INTO ${items} SELECT collection, ${keyOf(`position + ${count}`, `id + ${2 * count}`)}, ${bytes(value)} FROM accepted
           ${noted.length > 0 ? writeNotes : ''})
-        SELECT position::float8, id::float8, found, backlog FROM tail`,
+        SELECT position::float8, id::float8, found, behind FROM tail`,
       );
     } catch (error) {
       if (hadNoEffect(error)) throw error;
       return { outcome: 'unknown', error };
     }
-    if (row === undefined || row.backlog === 'direct') return undefined;
-    if (row.backlog === 'relay') return { outcome: 'relaying' };
+    if (row === undefined || row.behind) return undefined;
     if (row.found !== null) {
       const pairs = row.found.split(' ').map((pair) => pair.split(':').map((hex) => Buffer.from(hex, 'hex')));
       return {
@@ -239,7 +186,7 @@ export class Intake {
   }
 
   /** Moves the committed direct rows to the intake, each as one item, and creates a missing collection. Returns the last position. */
-  private async moveStaged(type: string): Promise<number> {
+  async moveStaged(type: string): Promise<number> {
     const [staged, items] = [`${this.table}_staged`, `${this.table}_items`];
     const direct = quoted(type + DIRECT);
     let upTo = `(SELECT max(position) FROM ${staged} WHERE type = ${direct})`;
@@ -290,22 +237,7 @@ export class Intake {
       FROM ${table}_collections AS own WHERE type = ${type} AND key = '' OFFSET 0`;
   }
 
-  private backlogOf(type: string): string {
-    return this.backlog(quoted(type), text(type), relayedRow(type));
-  }
-
-  /**
-   * Selects the `Backlog`. The relay's messages are from before the cluster was upgraded, so they come first. Each is in
-   * the staging table, in the relay's outbox or in the queue's inbox, and is saved in the next before it leaves one.
-   */
-  private backlog(name: string, stored: string, relayed: string): string {
-    const { table } = this;
-    const first = (type: string): string =>
-      `(SELECT position FROM ${table}_staged WHERE type = ${type} ORDER BY position LIMIT 1)`;
-    return `CASE WHEN ${first(name)} IS NOT NULL OR (
-        SELECT due_at IS NOT NULL OR (
-          SELECT position(${relayed} IN record) > 0 FROM "${table}" WHERE type = ${stored} AND key = '')
-        FROM "${table}" WHERE type = ${text(RELAY)} AND key = ${stored}) THEN 'relay'
-      WHEN ${first(`${name} || '${DIRECT}'`)} IS NOT NULL THEN 'direct' END`;
+  private hasStaged(name: string): string {
+    return `(SELECT position FROM ${this.table}_staged WHERE type = ${name} || '${DIRECT}' ORDER BY position LIMIT 1) IS NOT NULL`;
   }
 }

@@ -1,14 +1,15 @@
-/** The table of messages that applications have written in their own SQL transactions. A relay moves them to entities. */
+/** The table to which applications and entities add jobs, begins and events in their own commits. Adding takes no lock. */
 
+import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
 import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { bytes, Intake } from './postgres-intake.ts';
+import { bytes, DIRECT, Intake } from './postgres-intake.ts';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 import { textBytes } from './text-bytes.ts';
 
-/** The bounds on the messages that one read returns. A larger message is returned alone. */
+/** The bounds on the messages that one read returns. The last one may exceed `bytes`. */
 const READ_MAX = {
   messages: threshold('entity.postgres-staging.readMessages', 256, [1, 2, 5]),
   bytes: threshold('entity.postgres-staging.readBytes', 2 ** 18, [1, 64, 1_024]),
@@ -46,50 +47,43 @@ export interface StagedRow {
 
 export type NewStagedRow = readonly [type: string, random: string, message: Uint8Array];
 
-/** The messages that a relay has saved, with the lease under which it reports them. */
-export interface Forwarded {
-  readonly ids: readonly StagedId[];
-  readonly shard: number;
-  readonly epoch: number;
-}
-
 /** What one node knows about the staged messages of a namespace. */
 export class StagingLink {
   target: StagingTarget | undefined = undefined;
-  /** Set on the node that polls. */
-  onStaged: (() => void) | undefined = undefined;
 }
 
-/** The committed messages of one type that may not have reached their receivers. */
-export interface Backlog {
-  /** The highest position in the table. */
-  readonly last: string | null;
-  /** Whether the saved record of the relay has an outbox. */
-  readonly isSending: boolean;
+/** The staged messages of any kind of store. Reads return them oldest first. */
+export interface StagedRows {
+  /** Resolves with the first page, leaving out the rows at the `skipped` positions. */
+  oldest(type: string, skipped: readonly string[]): Promise<StagedRow[]>;
+  /** Resolves with those of the rows that still exist. */
+  read(type: string, ids: readonly StagedId[]): Promise<StagedRow[]>;
+  remove(type: string, ids: readonly StagedId[]): Promise<void>;
 }
 
-/** The staged messages of a store. */
-export interface Staging {
+export interface Staging extends StagedRows {
   readonly target: StagingTarget;
   intake?: Intake;
   /** Called once the tables of collections have been opened. */
   addIntake(query: Query): void;
   /** Commits a row on the store's own connection. */
   insert(row: NewStagedRow): Promise<void>;
-  /** Like `insert`, unless this method has staged a message for the same entity. It then resolves with that message. */
-  insertFirst(type: string, key: string, message: Uint8Array): Promise<Uint8Array | undefined>;
-  /** Resolves with the message that `insertFirst` has staged for an entity, and with whether the relay may have it. */
-  findFirst(type: string, relay: string, key: string): Promise<{ message?: Uint8Array; isSending: boolean }>;
+  /** Like `insert`, unless a message of this kind is staged for the same entity. It then resolves with that message. */
+  insertFirst(row: NewStagedRow): Promise<Uint8Array | undefined>;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
-  /** @param upTo Later positions are ignored. */
-  backlog(type: string, relay: string, upTo: string | null): Promise<Backlog>;
-  /** Deletes forwarded messages, and resolves with the oldest of the others. It does neither if the lease has ended. */
-  advance(type: string, forwarded: Forwarded): Promise<StagedRow[]>;
+  /** Resolves with the positions of each entity's messages, or of all for undefined. Without any, `first` is the greater. */
+  spans(type: string, keys: readonly (string | undefined)[]): Promise<(readonly [first: number, last: number])[]>;
+  /** Converts the jobs that release 0.3 has staged, and deletes those that it has already `forwarded`. */
+  adopt(type: string, forwarded: readonly StagedId[]): Promise<void>;
 }
 
-/** The SQL expression that identifies the first staged message of an entity. */
-const digestOf = (key: string): string => `encode(sha256(${bytes(textBytes(key))}), 'hex')`;
+/** Begins the column `random` of a run's message. Earlier releases wrote shorter values, which may belong to any run. */
+export const digestOfKey = (key: string): string => hash('sha256', textBytes(key), 'hex');
+const DIGEST_LENGTH = 64;
+
+const HAS_ID = "(position = ANY($2) AND (position || ' ' || random) = ANY($3))";
+const idColumns = (ids: readonly StagedId[]): string[][] => [ids.map(([at]) => at), ids.map((id) => id.join(' '))];
 
 export async function openStaging(query: Query, prefix: string, server: ServerWatch): Promise<Staging> {
   await prepareTables(query, prefix, 'staged');
@@ -98,6 +92,11 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
   const { table } = target;
   // The role may lack the privileges for this table alone.
   await query(`SELECT FROM ${table} LIMIT 0`);
+  const select = async (from: string, ...values: unknown[]): Promise<StagedRow[]> => {
+    const text = `SELECT position, random, message FROM ${from} ORDER BY position`;
+    const rows = await query<{ position: string; random: string; message: Buffer }>(text, ...values);
+    return rows.map(({ position, random, message }) => ({ id: [position, random], message: new Uint8Array(message) }));
+  };
   const staging: Staging = {
     target: { ...target },
     addIntake(own) {
@@ -107,27 +106,17 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
     async insert(row) {
       await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
     },
-    async insertFirst(type, key, message) {
-      const digest = digestOf(key);
+    async insertFirst([type, random, message]) {
+      const [digest, start] = [DIGEST_LENGTH, random.indexOf('.') + 1].map((end) => quoted(random.slice(0, end)));
       // The query is a separate statement, so that its snapshot is taken after the wait for the lock.
       const [earlier] = await query<{ message: Buffer }>(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
         SELECT pg_advisory_xact_lock(hashtext(${quoted(table + type)}), hashtext(${digest})), ${DURABLY};
-        WITH earlier AS (SELECT message FROM ${table} WHERE type = ${quoted(type)} AND random = ${digest} LIMIT 1),
+        WITH earlier AS (SELECT message FROM ${table} WHERE type = ${quoted(type)}
+            AND (random = ${digest} OR starts_with(random, ${start})) ORDER BY position LIMIT 1),
           added AS (INSERT INTO ${table} (type, random, message)
-            SELECT ${quoted(type)}, ${digest}, ${bytes(message)} WHERE NOT EXISTS (TABLE earlier))
+            SELECT ${quoted(type)}, ${quoted(random)}, ${bytes(message)} WHERE NOT EXISTS (TABLE earlier))
         TABLE earlier`);
       return earlier && new Uint8Array(earlier.message);
-    },
-    async findFirst(type, relay, key) {
-      const text = `SELECT (SELECT message FROM ${table} WHERE type = $1 AND random = ${digestOf(key)} LIMIT 1) AS message,
-        EXISTS (SELECT FROM "${prefix}" WHERE type = $2 AND key = $3 AND due_at IS NOT NULL) AS "isSending"`;
-      const [row] = await query<{ message?: Buffer; isSending: boolean }>(
-        text,
-        type,
-        textBytes(relay),
-        textBytes(type),
-      );
-      return { isSending: row?.isSending === true, ...(row?.message && { message: new Uint8Array(row.message) }) };
     },
     async pending(types) {
       const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)
@@ -136,39 +125,31 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
       server.observe(rows[0]?.server);
       return rows.flatMap(({ type }) => type ?? []);
     },
-    async backlog(type, relay, upTo) {
-      const text = `SELECT max(position) AS last,
-          EXISTS (SELECT FROM "${prefix}" WHERE type = $3 AND key = $4 AND due_at IS NOT NULL) AS "isSending"
-        FROM ${table} WHERE type = $1 AND ($2::bigint IS NULL OR position <= $2)`;
-      return (await query(text, type, upTo, textBytes(relay), textBytes(type)))[0] as Backlog;
+    async spans(type, keys) {
+      const digests = keys.map((key) => (key === undefined ? '*' : digestOfKey(key)));
+      const text = `SELECT CASE WHEN length(random) < ${DIGEST_LENGTH} THEN ''
+          WHEN left(random, ${DIGEST_LENGTH}) = ANY($2) THEN left(random, ${DIGEST_LENGTH}) END AS digest,
+        min(position)::float8 AS first, max(position)::float8 AS last FROM ${table} WHERE type = $1 GROUP BY 1`;
+      const rows = await query<{ digest: string | null; first: number; last: number }>(text, type, digests);
+      const byDigest = new Map(rows.map((row) => [row.digest, row]));
+      return digests.map((digest) => {
+        const own = digest === '*' ? rows : [digest, ''].flatMap((each) => byDigest.get(each) ?? []);
+        return [Math.min(...own.map(({ first }) => first)), Math.max(...own.map(({ last }) => last))];
+      });
     },
-    async advance(type, { ids, shard, epoch }) {
-      // After a failover, the relay's memory may be ahead of its record.
-      server.mustBeUnchanged([{ shard }]);
-      const text = `WITH lease AS (SELECT FROM ${prefix}_shards WHERE shard = $4 AND epoch = $5 AND ${SERVER} = $6),
-        deleted AS (
-          DELETE FROM ${table} WHERE EXISTS (TABLE lease) AND type = $1 AND position = ANY($2)
-            AND (position || ' ' || random) = ANY($3)),
-        oldest AS (
-          SELECT * FROM ${table} WHERE EXISTS (TABLE lease) AND type = $1 AND (position || ' ' || random) <> ALL($3)
-          ORDER BY position LIMIT ${READ_MAX.messages.value})
-        SELECT position, random, message FROM (
-          SELECT *, row_number() OVER so_far AS count, sum(octet_length(message)) OVER so_far AS bytes
-          FROM oldest WINDOW so_far AS (ORDER BY position)) AS summed
-        WHERE count = 1 OR bytes <= ${READ_MAX.bytes.value} ORDER BY position`;
-      const values = [
-        type,
-        ids.map(([position]) => position),
-        ids.map((id) => id.join(' ')),
-        shard,
-        epoch,
-        server.current,
-      ];
-      const rows = await query<{ position: string; random: string; message: Buffer }>(text, ...values);
-      return rows.map(({ position, random, message }) => ({
-        id: [position, random],
-        message: new Uint8Array(message),
-      }));
+    oldest(type, skipped) {
+      const from = `(SELECT *, sum(octet_length(message)) OVER (ORDER BY position) - octet_length(message) AS before FROM (
+          SELECT * FROM ${table} WHERE type = $1 AND position <> ALL($2) ORDER BY position LIMIT ${READ_MAX.messages.value}
+        ) AS oldest) AS summed WHERE before < ${READ_MAX.bytes.value}`;
+      return select(from, type, skipped);
+    },
+    read: (type, ids) => select(`${table} WHERE type = $1 AND ${HAS_ID}`, type, ...idColumns(ids)),
+    async remove(type, ids) {
+      await query(`DELETE FROM ${table} WHERE type = $1 AND ${HAS_ID}`, type, ...idColumns(ids));
+    },
+    async adopt(type, forwarded) {
+      await staging.remove(type, forwarded);
+      await query(`UPDATE ${table} SET type = $2 WHERE type = $1`, type, type + DIRECT);
     },
   };
   return staging;

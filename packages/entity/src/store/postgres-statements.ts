@@ -39,10 +39,14 @@ export interface SaveStatement {
   readonly few: string;
 }
 
+/** `staging` also takes the columns of staged rows, before the addresses. */
+export type SaveStatements = Readonly<Record<'plain' | 'staging', SaveStatement>>;
+
 /** Deletes the row that matches each row `id` of `source`. A join on the key could scan the whole index for each one. */
 const deleteEach = (table: string, match: string, source: string): string => `DELETE FROM ${table} AS old
         USING (SELECT (SELECT ctid FROM ${table} WHERE ${match}) AS address FROM ${source} OFFSET 0) AS found
         WHERE old.ctid = address`;
+const SAME_ROW = 'type = id.type AND position = id.position AND random = id.random';
 const SAME_ENTITY = 'type = id.type AND key = id.key';
 
 /**
@@ -108,16 +112,30 @@ export type Statements = Readonly<
     | 'sweep',
     string
   > &
-    Record<'save' | 'saveItems', SaveStatement>
+    Record<'save' | 'saveItems', SaveStatements>
 >;
 
 export function statements(table: string): Statements {
   const [shards, collections, items, dropped] = ['shards', 'collections', 'items', 'dropped'].map(
     (suffix) => `${table}_${suffix}`,
   ) as [string, string, string, string];
-  const save = (more: string, addresses: string): SaveStatement => ({
+  const forms = (more: string, addresses: string): SaveStatement => ({
     many: saveText(table, more, undefined),
     few: saveText(table, more, addresses).replaceAll(/\$\d+(::\w+\[\])/g, '(SELECT $&)$1'),
+  });
+  // A row with a position is deleted. The others get their positions in the order of the arrays.
+  const staging = (at: number): string => `,
+      staged AS MATERIALIZED (
+        SELECT * FROM unnest($${at}::bigint[], $${at + 1}::text[], $${at + 2}::bigint[], $${at + 3}::text[], $${at + 4}::bytea[])
+          WITH ORDINALITY AS given (owner, type, position, random, message, step)
+        WHERE owner IN (SELECT position FROM change WHERE is_current)),
+      take AS (${deleteEach(`${table}_staged`, SAME_ROW, 'staged AS id WHERE position IS NOT NULL')}),
+      stage AS (
+        INSERT INTO ${table}_staged (type, random, message)
+        SELECT type, random, message FROM staged WHERE position IS NULL ORDER BY step)`;
+  const save = (more: string, next: number): SaveStatements => ({
+    plain: forms(more, `$${next}`),
+    staging: forms(more + staging(next), `$${next + 5}`),
   });
   // `octet_length` does not read a large value, so only the values of the reply are fetched.
   const firstValues = (found: string): string => `SELECT value FROM (
@@ -150,7 +168,7 @@ export function statements(table: string): Statements {
     load: firstValues(records('record')),
     loadStarts: `${records('substring(record FOR $3)')} ORDER BY position`,
     insert: `INSERT INTO "${table}" VALUES ($1, $2, 0, $3) ON CONFLICT DO NOTHING RETURNING ${DURABLY}`,
-    save: save('', '$9'),
+    save: save('', 9),
     // $9 has the positions of the changes that clear a collection. $10 to $12 are the items, with their changes' positions.
     saveItems: save(
       `,
@@ -173,7 +191,7 @@ export function statements(table: string): Statements {
       put_items AS (
         INSERT INTO ${items} SELECT collection, key, value FROM item WHERE value IS NOT NULL
         ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`,
-      '$13',
+      13,
     ),
     due: `SELECT type, key, due_at FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
     keys: `SELECT key FROM "${table}" WHERE type = $1 AND key >= $2 ORDER BY key LIMIT $3`,

@@ -22,7 +22,7 @@ import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { openPresence } from './postgres-presence.ts';
 import { ServerWatch } from './postgres-server.ts';
 import { openStaging } from './postgres-staging.ts';
-import { type SaveStatement, type Statements, statements } from './postgres-statements.ts';
+import { type SaveStatements, type Statements, statements } from './postgres-statements.ts';
 import { findStore, prepareTables, type Query } from './postgres-tables.ts';
 import { ReadQueue } from './read-queue.ts';
 import { textBytes, textBytesAfter, textOf } from './text-bytes.ts';
@@ -276,12 +276,14 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
 
 async function save(
   db: Database,
-  { few, many }: SaveStatement,
+  forms: SaveStatements,
   changes: readonly EntityChange[],
   ...more: unknown[]
 ): Promise<number[]> {
   const { server, addresses } = db;
   server.mustBeUnchanged(changes);
+  const staged = stagedColumns(changes);
+  const { few, many } = staged.length > 0 ? forms.staging : forms.plain;
   const ids =
     changes.length <= PREPARED_CHANGES_MAX.value ? changes.map(({ type, key }) => `${type}/${key}`) : undefined;
   const [query, text] = ids === undefined ? [db.query, many] : [db.prepared, few];
@@ -295,6 +297,7 @@ async function save(
     byteaArray(changes.map(({ expected }) => expected)),
     server.current,
     ...more,
+    ...staged,
     ...(ids === undefined ? [] : [ids.map((id) => addresses.get(id) ?? null)]),
   );
   if (addresses.size >= ADDRESSES_MAX.value) addresses.clear();
@@ -304,6 +307,15 @@ async function save(
   server.observe(fenced[0]?.server);
   server.mustBeUnchanged(changes);
   return fenced.map(({ position }) => Number(position) - 1);
+}
+
+function stagedColumns(changes: readonly EntityChange[]): unknown[] {
+  const rows = changes.flatMap(({ type, staged = [], taken = [] }, index) => [
+    ...staged.map(([to, random, message]) => [index + 1, to, null, random, message] as const),
+    ...taken.map((id) => [index + 1, type, ...id, undefined] as const),
+  ]);
+  if (rows.length === 0) return [];
+  return [...[0, 1, 2, 3].map((column) => rows.map((row) => row[column])), byteaArray(rows.map((row) => row[4]))];
 }
 
 const textColumn = (texts: readonly string[]): Uint8Array => byteaArray(texts.map((text) => textBytesAfter(0, text)));

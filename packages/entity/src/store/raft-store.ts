@@ -31,6 +31,7 @@ import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { restored, writeSnapshot } from './raft-snapshot.ts';
 import { openRestore } from './restore.ts';
 import { LAYOUTS } from './transfer/backup-file.ts';
+import { STAGED } from './transfer/rows.ts';
 
 /** Options of the Raft store: where its members run, and where they keep their logs. */
 export interface RaftStoreOptions extends PlacementOptions {
@@ -156,7 +157,7 @@ export async function raftStore(
     listItems: (range) => read<readonly Item[]>({ kind: 'list-items', range }),
     async save(all) {
       let offset = 0;
-      const parts = inParts(all, sizeOfChange).map(async (changes) => {
+      const parts = inParts(all, sizeOfChange, ({ type }) => type === STAGED).map(async (changes) => {
         const first = offset;
         offset += changes.length;
         const hasItems = changes.some(({ items }) => items !== undefined && items.length > 0);
@@ -176,11 +177,12 @@ function sizeOfChange({ record, items = [] }: EntityChange): number {
   return items.reduce((sum, [key, value]) => sum + itemSize(key, value), CHANGE_BYTES + (record?.length ?? 0));
 }
 
-function inParts<T>(items: readonly T[], sizeOf: (item: T) => number): T[][] {
+/** @param isJoined Whether an item must be in the same part as the one before it. */
+function inParts<T>(items: readonly T[], sizeOf: (item: T) => number, isJoined?: (item: T) => boolean): T[][] {
   const parts: T[][] = [];
   let bytes = PART_BYTES.value;
   for (const item of items) {
-    if (bytes >= PART_BYTES.value) {
+    if (bytes >= PART_BYTES.value && (parts.length === 0 || !isJoined?.(item))) {
       parts.push([]);
       bytes = 0;
     }

@@ -105,7 +105,7 @@ class Merger {
   identity: StoreIdentity | undefined = undefined;
   hasStaged = false;
   private readonly file: string;
-  /** Outside PostgreSQL, a relay delivers all staged messages. It must then do so after any further move too. */
+  /** Only PostgreSQL moves staged rows to the items of a queue. */
   private readonly keepsDirect: boolean;
   private readonly epochs: number[] = new Array(SHARDS).fill(0);
   /** Every store numbers its collections from 1, so `offset` moves them past those of the earlier stores. */

@@ -1,18 +1,19 @@
 /** Appends to the intake of one queue on PostgreSQL, and reads the queue's counts. Neither needs the queue's owner. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { decodeOn, encodeValue, kernelOf } from '@troupe/entity/extension';
 import {
   callStaging,
   decodeRecord,
   hasIntake,
   type IntakeBatch,
+  noteKey,
+  noteOf,
   prepareIntakes,
   waitsForHost,
   whileHosted,
 } from '@troupe/entity/internal';
-import { pauseAfter, threshold } from '@troupe/protocol/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
 import {
   FORMAT_VERSION,
@@ -24,8 +25,8 @@ import {
   type Settings,
   type State,
 } from '../data/format.ts';
-import { capacityOf, type IntakeValue, noteKey, noteOf, parseNote } from '../data/intake.ts';
-import type { NewMessage } from '../data/new-message.ts';
+import { capacityOf, type IntakeValue, parseNote } from '../data/intake.ts';
+import { type AddResult, type NewMessage, repeatOf } from '../data/new-message.ts';
 import type { Admitted } from '../entity/admission.ts';
 import { type QueueRef, type QueueStats, statsOf } from '../entity/queue-entity.ts';
 import { unconfirmed } from '../errors.ts';
@@ -38,15 +39,6 @@ const AMPLE_CAPACITY = 1_024;
 const NOTIFY_TIMEOUT = 1_000;
 /** While messages keep coming, the owner admits those of this many milliseconds with one read and one save. */
 const NOTIFY_PAUSE = threshold('queue.intake-client.notifyPause', 10, [1]);
-/** The pauses for a reserved deduplication id, in milliseconds. They end after two seconds, because the owner may have crashed. */
-const RESERVED = { min: 4, max: 250, pauses: 13 } as const;
-
-/** How often a call checks whether the messages that were staged beside release 0.3 have arrived, in milliseconds. */
-export const RELAY_POLL = 100;
-
-/** Whether the messages that were committed earlier can decide about the order or the result of these. */
-export const followOthers = (messages: readonly NewMessage[]): boolean =>
-  messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
 
 /** The saved state of a queue, and the end of its intake. */
 interface Known {
@@ -57,28 +49,24 @@ interface Known {
   readAt: number;
 }
 
-/** The results for the deduplication ids that were found, as in `Admitted`, and the expired ids and reservations. */
+/** The results for the deduplication ids that were found, and the values of the items that have expired. */
 interface Found {
-  readonly results: Map<NewMessage, number>;
+  readonly results: Map<NewMessage, AddResult>;
   readonly ignored: Uint8Array[];
   /** The id of the earlier message, for each message whose deduplication id has expired. */
   readonly expiredIds: Map<NewMessage, number>;
-  /** How often the batch has waited for a reservation. */
-  pauses: number;
 }
 
-/** Creates the stored form of queues on PostgreSQL. A process with release 0.3 may have loaded a queue as missing. */
+/** Creates the stored form of queues on PostgreSQL. */
 export async function prepareQueues(kernel: BareKernel, types: readonly string[]): Promise<void> {
   const initial = { version: FORMAT_VERSION, state: newState() };
-  if (hasIntake(kernel)) await prepareIntakes(kernel, types, clusterSupports(kernel, '0.4') ? initial : undefined);
+  if (hasIntake(kernel)) await prepareIntakes(kernel, types, initial);
 }
 
 export class IntakeClient {
   readonly ref: QueueRef;
   /** Set once this thread has seen the definition. Reading the counts without a host needs it. */
   settings: Settings | undefined = undefined;
-  /** Whether the last `append` stored nothing, because earlier messages were still passing through the relay. */
-  isBehindRelay = false;
   private readonly lifetime: Lifetime;
   private readonly kernel: BareKernel;
   private readonly name: string;
@@ -98,7 +86,7 @@ export class IntakeClient {
   }
 
   get isAvailable(): boolean {
-    return hasIntake(this.kernel) && clusterSupports(this.kernel, '0.4');
+    return hasIntake(this.kernel);
   }
 
   /** Whether a message of this client may still be in the intake. */
@@ -121,14 +109,8 @@ export class IntakeClient {
     if (!this.isAvailable) return;
     const { appended } = this;
     const { host } = this.lifetime;
-    let isWaiting = true;
-    const upTo = await limitedCall(host, `reading the new messages of '${this.name}'`, limits, async () => {
-      for (; isWaiting; await host.sleep(RELAY_POLL)) {
-        const position = await callStaging(this.kernel, 'queue', 'collectAll', this.type);
-        if (position !== undefined) return position;
-      }
-      return 0;
-    }).finally(() => (isWaiting = false));
+    const collect = (): Promise<number> => callStaging(this.kernel, 'queue', 'collect', this.type);
+    const upTo = await limitedCall(host, `reading the new messages of '${this.name}'`, limits, collect);
     for (let hasMore = upTo > 0; hasMore; ) {
       const progress = await this.ref.ask.intake(upTo, limits);
       hasMore = progress.hasMore && progress.position < upTo;
@@ -137,18 +119,18 @@ export class IntakeClient {
   }
 
   /** Returns the counts of the queue's owner, or the saved ones while no host is running. */
-  async stats(limits: RequestOptions): Promise<QueueStats[]> {
+  async stats(limits: RequestOptions, catchesUp = true): Promise<QueueStats[]> {
     const { settings, ref } = this;
     if (!this.isAvailable) return await ref.ask.stats(undefined, limits);
     const ask = async (own: RequestOptions): Promise<QueueStats[]> => {
-      await this.catchUp(own);
+      if (catchesUp) await this.catchUp(own);
       return await ref.ask.stats(undefined, own);
     };
     if (settings === undefined) return await ask(limits);
     const asked = await this.whileHosted((noHost) =>
       ask({ ...limits, signal: limits.signal ? AbortSignal.any([noHost, limits.signal]) : noHost }),
     ).catch(async (error: unknown) => {
-      if (limits.signal?.aborted || (await callStaging(this.kernel, 'queue', 'hasHost', this.type))) throw error;
+      if (limits.signal?.aborted || (await callStaging(this.kernel, 'queue', 'hasHostFor', this.type))) throw error;
     });
     return (
       asked?.value ?? (await limitedCall(this.lifetime.host, 'queues.stats', limits, () => this.savedStats(settings)))
@@ -174,10 +156,10 @@ export class IntakeClient {
   async append(settings: Settings, all: readonly NewMessage[]): Promise<Admitted | undefined> {
     const { kernel, type } = this;
     const messages = untilRepeatedId(all);
-    const found: Found = { results: new Map(), ignored: [], expiredIds: new Map(), pauses: 0 };
+    const found: Found = { results: new Map(), ignored: [], expiredIds: new Map() };
     for (let known = await this.recent(settings); ; ) {
       if (known.isMissing) {
-        if (await callStaging(kernel, 'queue', 'hasHost', type)) return undefined;
+        if (await callStaging(kernel, 'queue', 'hasHostFor', type)) return undefined;
         await prepareQueues(kernel, [type]);
       }
       const { lane, positionMax } = capacityOf(settings, known.state);
@@ -189,10 +171,8 @@ export class IntakeClient {
         batch.length === 0
           ? undefined
           : await callStaging(kernel, 'queue', 'append', type, batchOf(batch, positionMax, found));
-      this.isBehindRelay = result?.outcome === 'relaying';
-      if (this.isBehindRelay) return { ids: [], fullLane: undefined };
       if (result?.outcome === 'unknown') throw unconfirmed(this.name, result.error);
-      if (result?.outcome === 'found') await this.onFound(batch, new Map(result.items), known.state, found);
+      if (result?.outcome === 'found') this.onFound(settings, batch, new Map(result.items), known.state, found);
       else if (result?.outcome === 'full' && fitting.length > 0) known = await this.read();
       else {
         if (result?.outcome === 'stored') this.onStored(batch, result, known, found);
@@ -208,37 +188,33 @@ export class IntakeClient {
     found: Found,
   ): void {
     for (const [index, message] of batch.entries())
-      found.results.set(message, last.lastId - 2 * (batch.length - 1 - index));
+      found.results.set(message, { id: last.lastId - 2 * (batch.length - 1 - index), isDuplicate: false });
     known.position = this.appended = last.position;
     if (!this.isNotifying) void this.lifetime.host.detached(() => this.notify());
   }
 
-  private async onFound(
+  private onFound(
+    settings: Settings,
     batch: readonly NewMessage[],
     items: Map<string, Uint8Array>,
     state: State,
     found: Found,
-  ): Promise<void> {
-    const { kernel } = this;
-    let reservation: Uint8Array | undefined;
+  ): void {
     const now = queueTime(state, Math.floor(this.lifetime.host.wall()));
-    for (const message of batch) {
-      if (message.deduplicationId === undefined) continue;
-      const [item, note] = [items.get(KEYS.id(message.deduplicationId)), items.get(noteKey(message.deduplicationId))];
-      const remembered = item && (decodeOn(kernel, 'queue', item) as RememberedId);
-      const isExpired = remembered !== undefined && remembered[2] <= now;
-      if (isExpired) {
-        found.ignored.push(item as Uint8Array);
-        found.expiredIds.set(message, remembered[0]);
+    for (const message of batch)
+      for (const key of keysOf(message)) {
+        const item = items.get(key);
+        if (item === undefined || found.results.has(message)) continue;
+        // Release 0.4 also writes notes that are null.
+        const value = decodeOn(this.kernel, 'queue', item) as RememberedId | string | null;
+        const earlier =
+          typeof value === 'string' ? parseNote(value, state.offset + settings.deduplicationWindow) : value;
+        if (earlier !== null && earlier[2] > now) found.results.set(message, repeatOf(message, earlier));
+        else {
+          found.ignored.push(item);
+          if (earlier !== null) found.expiredIds.set(message, earlier[0]);
+        }
       }
-      const noted = note && (decodeOn(kernel, 'queue', note) as string | null);
-      const earlier = (isExpired ? undefined : remembered) ?? (noted ? parseNote(noted) : undefined);
-      if (earlier !== undefined) found.results.set(message, earlier[1] === message.digest ? -earlier[0] : 0);
-      else reservation ??= note;
-    }
-    if (reservation === undefined) return;
-    if (found.pauses < RESERVED.pauses) await this.lifetime.host.sleep(pauseAfter(RESERVED, found.pauses++));
-    else found.ignored.push(reservation);
   }
 
   /** The positions bound what all producers add together. Only entities and transactions can add more meanwhile. */
@@ -271,7 +247,7 @@ export class IntakeClient {
     const { kernel, lifetime } = this;
     this.isNotifying = true;
     try {
-      while (this.isAhead && !lifetime.isClosed && (await callStaging(kernel, 'queue', 'hasHost', this.type))) {
+      while (this.isAhead && !lifetime.isClosed && (await callStaging(kernel, 'queue', 'hasHostFor', this.type))) {
         const upTo = this.appended;
         const { position, hasMore } = await this.ref.ask.intake(upTo, { timeout: NOTIFY_TIMEOUT });
         this.taken = hasMore ? position : upTo;
@@ -284,23 +260,25 @@ export class IntakeClient {
   }
 }
 
+/** Returns the keys of the items that show an earlier message with the same deduplication id. */
+const keysOf = ({ deduplicationId: id }: NewMessage): string[] => (id === undefined ? [] : [KEYS.id(id), noteKey(id)]);
+
 function batchOf(batch: readonly NewMessage[], positionMax: number, { ignored, expiredIds }: Found): IntakeBatch {
   const messages = batch.map((each) => (expiredIds.has(each) ? { ...each, expiredId: expiredIds.get(each) } : each));
   return {
     value: encodeValue('item', { format: 1, messages } satisfies IntakeValue),
     notes: messages.map(noteOf),
     positionMax,
-    absent: messages.flatMap(({ deduplicationId: id }) => (id === undefined ? [] : [KEYS.id(id), noteKey(id)])),
+    absent: messages.flatMap(keysOf),
     ignored,
-    isOrdered: followOthers(messages),
   };
 }
 
 /** @param lane The lane that is full if a message has no result. */
 function admittedOf(messages: readonly NewMessage[], { results }: Found, lane: string): Admitted {
   const end = messages.findIndex((message) => !results.has(message));
-  const ids = (end < 0 ? messages : messages.slice(0, end)).map((each) => results.get(each) as number);
-  return { ids, fullLane: end < 0 ? undefined : lane };
+  const first = (end < 0 ? messages : messages.slice(0, end)).map((each) => results.get(each) as AddResult);
+  return { results: first, fullLane: end < 0 ? undefined : lane };
 }
 
 /** A message that repeats a deduplication id waits for the next batch, which finds the earlier one. */

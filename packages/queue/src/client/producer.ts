@@ -15,20 +15,13 @@ import {
 } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
 import type { Settings } from '../data/format.ts';
-import type { NewMessage } from '../data/new-message.ts';
+import type { Enqueued, NewMessage } from '../data/new-message.ts';
 import { type Admitted, BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
+import { fromSignedIds, type SignedIds } from '../entity/legacy/signed-ids.ts';
 import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
 import { closed, idConflict, queueError, unconfirmed } from '../errors.ts';
 import { nameOfLane } from '../lanes/lane.ts';
-import { followOthers, type IntakeClient, RELAY_POLL } from './intake-client.ts';
-
-/** The result of `enqueue` and `publish`. */
-export interface Enqueued {
-  /** The id of the message. Ids increase in the order in which a queue or topic stores the messages of producers. */
-  readonly id: number;
-  /** Whether an earlier message had the same deduplication id. `id` is then that of the earlier message. */
-  readonly isDuplicate: boolean;
-}
+import type { IntakeClient } from './intake-client.ts';
 
 interface Pending extends PromiseWithResolvers<Enqueued> {
   readonly message: NewMessage;
@@ -97,8 +90,6 @@ export class Producer {
       for (const each of batch) each.call.endAttempt(false);
       if (this.lifetime.isClosed) for (const each of this.pending) this.fail(each, closed(this.lifetime.name));
       if (fullLane !== undefined && this.pending.size > 0) await this.untilCapacity(fullLane);
-      else if (this.intake.isBehindRelay && this.intake.isAvailable)
-        await this.lifetime.host.sleep(RELAY_POLL).catch(() => {});
       // Let the callers that were just answered join the next batch.
       else await this.lifetime.host.nextTurn();
     }
@@ -109,12 +100,13 @@ export class Producer {
   private async sendBatch(batch: readonly Pending[]): Promise<string | undefined> {
     try {
       const messages = batch.map(({ message }) => message);
-      const { ids, fullLane } = await this.store(messages);
-      for (const [index, id] of ids.entries()) {
+      const reply = await this.store(messages);
+      const { results, fullLane } = 'ids' in reply ? fromSignedIds(reply) : reply;
+      for (const [index, result] of results.entries()) {
         const each = batch[index] as Pending;
         this.pending.delete(each);
-        if (id === 0) each.reject(idConflict(this.name, each.message.deduplicationId));
-        else each.resolve({ id: Math.abs(id), isDuplicate: id < 0 });
+        if (result === 'conflict') each.reject(idConflict(this.name, each.message.deduplicationId));
+        else each.resolve(result);
       }
       return fullLane;
     } catch (error) {
@@ -126,13 +118,14 @@ export class Producer {
     }
   }
 
-  private async store(messages: readonly NewMessage[]): Promise<Admitted> {
+  private async store(messages: readonly NewMessage[]): Promise<Admitted | SignedIds> {
     const { intake, settings, ref } = this;
     const timeout = BATCH_TIMEOUT;
     if (!intake.isAvailable) return await ref.ask.add(messages, { timeout });
-    const add = async (signal?: AbortSignal): Promise<Admitted> => {
-      if ((followOthers(messages) || intake.isAhead) && !(await this.catchUp(signal)))
-        return { ids: [], fullLane: undefined };
+    const add = async (signal?: AbortSignal): Promise<Admitted | SignedIds> => {
+      const followsOthers = messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
+      if ((followsOthers || intake.isAhead) && !(await this.catchUp(signal)))
+        return { results: [], fullLane: undefined };
       return await ref.ask.add(messages, { timeout, ...(signal && { signal }) });
     };
     if (intake.waitsForHost()) return await add();
@@ -140,7 +133,7 @@ export class Producer {
       (await intake.append(settings, messages)) ??
       (await intake.whileHosted(add))?.value ??
       (await intake.append(settings, messages));
-    return admitted ?? { ids: [], fullLane: undefined };
+    return admitted ?? { results: [], fullLane: undefined };
   }
 
   /** Returns false if it has failed in a way that may pass. That says nothing about the outcome of the next batch. */

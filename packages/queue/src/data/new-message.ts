@@ -37,8 +37,27 @@ export interface NewMessage {
   readonly digest: string | undefined;
   /** The earlier message with the deduplication id, if the producer has found its window ended and acknowledged this one. */
   readonly expiredId?: number | undefined;
-  /** Whether a transaction's message has a note, from which other producers may learn the id that the database gives it. */
+  /** Whether a staged message has a note, from which other producers may learn the id that the database gives it. */
   readonly hasNote?: boolean;
+  /** When a staged message was sent, by its sender's clock. */
+  readonly sentAt?: number;
   /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
   readonly lanes: readonly string[] | undefined;
 }
+
+/** The result of `enqueue` and `publish`. */
+export interface Enqueued {
+  /** The id of the message. Ids increase in the order in which a queue or topic stores the messages of producers. */
+  readonly id: number;
+  /** Whether an earlier message had the same deduplication id. `id` is then that of the earlier message. */
+  readonly isDuplicate: boolean;
+}
+
+/** In a conflict, an earlier message has the deduplication id with another payload or ordering key. */
+export type AddResult = Enqueued | 'conflict';
+
+/** Returns the result of a message whose deduplication id an earlier one has. */
+export const repeatOf = (
+  { digest }: NewMessage,
+  earlier: readonly [id: number, digest: string, ...unknown[]],
+): AddResult => (earlier[1] === digest ? { id: earlier[0], isDuplicate: true } : 'conflict');

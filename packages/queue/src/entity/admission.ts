@@ -3,7 +3,7 @@
 import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
-import { hasIntake } from '@troupe/entity/internal';
+import { hasIntake, noteKey } from '@troupe/entity/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   type Chain,
@@ -17,9 +17,8 @@ import {
   type Settings,
   type State,
 } from '../data/format.ts';
-import { noteKey } from '../data/intake.ts';
 import { CLOCK_ID_MAX, nextId, useId } from '../data/message-ids.ts';
-import type { NewMessage } from '../data/new-message.ts';
+import { type AddResult, type NewMessage, repeatOf } from '../data/new-message.ts';
 import { storeError } from '../data/stored-error.ts';
 import { idConflict } from '../errors.ts';
 import { Lane } from '../lanes/lane.ts';
@@ -43,8 +42,8 @@ export interface AppendedMessage {
 }
 
 export interface Admitted {
-  /** For each of the first messages: its id, the negated id of the message that it repeats, or 0 for a conflict. */
-  readonly ids: readonly number[];
+  /** One for each of the first messages. */
+  readonly results: readonly AddResult[];
   /** The lane that has no capacity for the next message, if that is the reason why it was not stored. */
   readonly fullLane: string | undefined;
 }
@@ -71,14 +70,14 @@ export async function admit(
   ctx: EntityContext,
 ): Promise<Admitted> {
   const admission = new Admission(settings, state, await read(settings, state, messages, ctx), ctx);
-  const ids: number[] = [];
+  const results: AddResult[] = [];
   for (const message of messages) {
     const earlier = admission.findEarlier(message);
     const fullLane = earlier === undefined ? findFullLane(settings, state) : undefined;
-    if (fullLane !== undefined || admission.bytes >= BATCH_BYTES.value) return { ids, fullLane };
-    ids.push(earlier ?? admission.store(message));
+    if (fullLane !== undefined || admission.bytes >= BATCH_BYTES.value) return { results, fullLane };
+    results.push(earlier ?? { id: admission.store(message), isDuplicate: false });
   }
-  return { ids, fullLane: undefined };
+  return { results, fullLane: undefined };
 }
 
 /** Stores a message that another entity has committed. It cannot be rejected, because no caller would learn of it. */
@@ -97,7 +96,7 @@ export async function admitCommitted(
   const admission = new Admission(settings, state, known, ctx);
   const earlier = admission.findEarlier(message);
   if (earlier === undefined) admission.store(message);
-  else if (earlier === 0) admission.storeConflict(message);
+  else if (earlier === 'conflict') admission.storeConflict(message);
 }
 
 /** Stores the first messages of the intake, which cannot be rejected either. @returns their number */
@@ -112,26 +111,32 @@ export async function admitAppended(
   const end = appended.findIndex(({ message }) => message.lanes?.join() !== lanes);
   const page = end < 0 ? appended : appended.slice(0, end);
   const messages = page.map(({ message }) => message);
-  const admission = new Admission(settings, state, await read(settings, state, messages, ctx), ctx);
+  const age = Math.max(...page.map((each) => ageOf(each, ctx)));
+  const admission = new Admission(settings, state, await read(settings, state, messages, ctx, age), ctx);
   for (const [index, each] of page.entries()) {
     const { message } = each;
     if (admission.bytes >= BATCH_BYTES.value) return index;
-    const earlier = admission.findEarlier(message);
+    const earlier = admission.findEarlier(message, each);
     if (earlier === undefined) admission.store(message, each);
-    else if (earlier === 0) admission.storeConflict(message, each);
-    // The original came from an owner without a reservation, such as release 0.3. A producer may have this id.
-    else if (each.isAcknowledged || (message.hasNote && -earlier > each.id))
-      ctx.items.put(KEYS.alias(each.id), -earlier);
+    else if (earlier === 'conflict') admission.storeConflict(message, each);
+    // The original had no note, so a producer may have this id.
+    else if (each.isAcknowledged || (message.hasNote && earlier.id > each.id))
+      ctx.items.put(KEYS.alias(each.id), earlier.id);
     if (message.deduplicationId !== undefined) ctx.items.delete(noteKey(message.deduplicationId));
   }
   return page.length;
 }
+
+/** Returns how long ago a message was enqueued. Deduplication windows count from then, however late it is admitted. */
+const ageOf = (appended: AppendedMessage | undefined, ctx: EntityContext): number =>
+  appended === undefined ? 0 : Math.max(0, ctx.now() - (appended.message.sentAt ?? Math.ceil(appended.id / 1_000)));
 
 async function read(
   settings: Settings,
   state: State,
   messages: readonly NewMessage[],
   ctx: EntityContext,
+  age = 0,
 ): Promise<Known> {
   // During a deployment, the publisher can have a subscription that this process does not know yet.
   const names = new Set([...settings.lanes.keys(), ...(messages[0]?.lanes ?? [])]);
@@ -144,7 +149,7 @@ async function read(
     if (key !== undefined) for (const lane of lanes) keys.set(KEYS.chain(lane.name, key), lane.items);
   }
   const items = new Map(await Promise.all([...keys].map(async ([key, from]) => [key, await from.get(key)] as const)));
-  const now = queueTime(state, ctx.now());
+  const now = queueTime(state, ctx.now()) - age;
   if (state.purgeAt > now) return { lanes, items, expired: [], purgeAt: state.purgeAt };
   const prefix = '#e/';
   const expired = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX.value });
@@ -180,12 +185,13 @@ class Admission {
     for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
   }
 
-  /** Returns the negated id of the message that this one repeats, or 0 if its deduplication id is in conflict. */
-  findEarlier({ deduplicationId, digest, expiredId }: NewMessage): number | undefined {
+  /** Returns undefined unless an earlier message has the deduplication id. */
+  findEarlier(message: NewMessage, appended?: AppendedMessage): AddResult | undefined {
+    const { deduplicationId, expiredId } = message;
     if (deduplicationId === undefined) return undefined;
     const earlier = this.known.get(KEYS.id(deduplicationId)) as RememberedId | undefined;
-    if (earlier === undefined || earlier[0] === expiredId || earlier[2] <= this.now) return undefined;
-    return earlier[1] === digest ? -earlier[0] : 0;
+    if (earlier === undefined || earlier[0] === expiredId) return undefined;
+    return earlier[2] > this.now - ageOf(appended, this.ctx) ? repeatOf(message, earlier) : undefined;
   }
 
   /** Returns the id of the new message. */
@@ -198,7 +204,8 @@ class Admission {
         const chain = KEYS.chain(lane.name, key);
         this.known.set(chain, lane.add(entry, this.known.get(chain) as Chain | undefined));
       }
-    if (deduplicationId !== undefined) this.remember(deduplicationId, entry.id, digest as string);
+    if (deduplicationId !== undefined)
+      this.remember(deduplicationId, entry.id, digest as string, ageOf(appended, this.ctx));
     return entry.id;
   }
 
@@ -238,11 +245,11 @@ class Admission {
     return { ...entry, ...(priority && { priority }), ...(context && { context: isInline ? context : true }) };
   }
 
-  private remember(deduplicationId: string, id: number, digest: string): void {
+  private remember(deduplicationId: string, id: number, digest: string, age: number): void {
     const { items } = this.ctx;
     const key = KEYS.id(deduplicationId);
     const former = this.known.get(key) as RememberedId | undefined;
-    const expiresAt = this.now + this.settings.deduplicationWindow;
+    const expiresAt = this.now - age + this.settings.deduplicationWindow;
     const remembered: RememberedId = [id, digest, expiresAt];
     if (former !== undefined) items.delete(KEYS.expiry(former[2], deduplicationId));
     items.put(key, remembered);

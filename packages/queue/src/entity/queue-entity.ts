@@ -1,8 +1,9 @@
 /** The entity that holds one queue or topic. Its handlers run none of the application's code. */
 
+import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
-import { expectItems, hasIntake, type IntakeProgress, type MovedBacklog, peekInbox } from '@troupe/entity/internal';
+import { expectItems, hasIntake, type IntakeProgress, REQUIRED } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
@@ -37,7 +38,8 @@ import {
   stampLocators,
 } from '../lanes/lookup.ts';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
-import { hasMovedIntake, takeEarlier, takeIntake, takeMovedIntake } from './intake.ts';
+import { hasMovedIntake, mustNotOvertake, takeIntake, takeMovedIntake } from './intake.ts';
+import { type SignedIds, toSignedIds } from './legacy/signed-ids.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 
 /** The counts of a queue or of a subscription. */
@@ -78,7 +80,7 @@ type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>
 const LIST_PAGE = threshold('queue.queue-entity.listPage', 128, [1, 2, 5]);
 
 export interface QueueProtocol {
-  add(messages: readonly NewMessage[]): Promise<Admitted>;
+  add(messages: readonly NewMessage[]): Promise<Admitted | SignedIds>;
   addCommitted(message: NewMessage): Promise<void>;
   /** Admits a page of the intake, in which this position exists. */
   intake(upTo: number): Promise<IntakeProgress>;
@@ -108,6 +110,10 @@ export interface QueueProtocol {
 /** A ref to a queue's entity. */
 export type QueueRef = EntityRef<QueueProtocol>;
 
+/** A host without a subscription would store nothing for it. These handlers put the subscriptions in its catalogue. */
+export const subscriptionHandlers = ({ lanes }: Settings): string[] =>
+  [...lanes.keys()].filter((lane) => lane !== '').map((lane) => REQUIRED + lane);
+
 /** Defines the entity of a queue. Its only key is the empty string. */
 export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Settings): EntityDefinition<QueueProtocol> {
   const laneOf = (state: State, name: string, ctx: EntityContext): Lane => {
@@ -132,13 +138,15 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
     },
     readOnly: ['stats', 'holders'],
     on: {
-      add: moving(async (state, messages: readonly NewMessage[], ctx): Promise<Admitted> => {
-        if (!hasMovedIntake(ctx)) return await admit(settings, state, messages, ctx);
-        await takeMovedIntake(settings, state, ctx);
-        return { ids: [], fullLane: undefined };
+      ...Object.fromEntries(subscriptionHandlers(settings).map((kind) => [kind, () => {}])),
+      add: moving(async (state, messages: readonly NewMessage[], ctx) => {
+        let admitted: Admitted = { results: [], fullLane: undefined };
+        if (hasMovedIntake(ctx)) await takeMovedIntake(settings, state, ctx);
+        else admitted = await admit(settings, state, messages, ctx);
+        return clusterSupports(kernelOf(ctx), '0.5') ? admitted : toSignedIds(admitted);
       }),
       addCommitted: moving(async (state, message: NewMessage, ctx) => {
-        await takeEarlier(settings, state, message, ctx);
+        mustNotOvertake(settings, message, ctx);
         await admitCommitted(settings, state, message, ctx);
       }),
       intake: moving(async (state, upTo: number, ctx): Promise<IntakeProgress> => {
@@ -146,9 +154,9 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         const hasMore = !isTaken && (await takeIntake(settings, state, upTo, ctx));
         return { position: state.intake?.position ?? 0, hasMore };
       }),
-      async takeMovedIntake(state, _none: undefined, ctx): Promise<MovedBacklog> {
+      async takeMovedIntake(state, _none: undefined, ctx): Promise<{ inIntake: boolean }> {
         await takeMoved(state, undefined, ctx);
-        return { inIntake: hasMovedIntake(ctx), inInbox: peekInbox(ctx, 1).length > 0 };
+        return { inIntake: hasMovedIntake(ctx) };
       },
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
       exchange: moving((state, request: Exchange, ctx) =>

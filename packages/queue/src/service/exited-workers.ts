@@ -1,7 +1,6 @@
 /** Returns the jobs of a killed process to the queues that this process consumes, without waiting for their leases. */
 
 import type { Cluster } from '@troupe/actors';
-import { clusterSupports } from '@troupe/actors/internal';
 import { kernelOf } from '@troupe/entity/extension';
 import type { Lifetime } from '@troupe/service-kit';
 import { NodeConsumers } from '../client/node-consumers.ts';
@@ -39,7 +38,7 @@ export function recoverFromExited(lifetime: Lifetime, { detector }: Cluster, que
     if (isWaiting || due.size === 0) return;
     const cancel = host.after(CHECK_DELAY, () => {
       forget();
-      if (clusterSupports(kernel, '0.4')) for (const queue of due) void host.detached(() => check(queue));
+      for (const queue of due) void host.detached(() => check(queue));
       due.clear();
     });
     const forget = lifetime.onClose(cancel);

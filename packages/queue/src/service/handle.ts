@@ -1,6 +1,5 @@
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import {
   type Description,
   decodeOn,
@@ -15,16 +14,14 @@ import {
   mustBeInteger,
   type RequestOptions,
   TIMEOUT_DEFAULT,
-  unsupported,
 } from '@troupe/service-kit';
 import { type ConsumeOptions, type Consumer, RunningConsumer } from '../client/consumer.ts';
 import type { DeliveredMessage } from '../client/delivery.ts';
 import { IntakeClient } from '../client/intake-client.ts';
-import { type Enqueued, Producer } from '../client/producer.ts';
+import { Producer } from '../client/producer.ts';
 import { type DeadLetter, deadLetterOf, type StoredMessage, storedMessageOf } from '../client/stored-message.ts';
 import { MESSAGE_STATES, type MessageState } from '../data/format.ts';
-import { noteOf } from '../data/intake.ts';
-import type { MessageOptions } from '../data/new-message.ts';
+import type { Enqueued, MessageOptions } from '../data/new-message.ts';
 import {
   type DurableTopic,
   defineQueue,
@@ -172,6 +169,11 @@ export class Queues extends EntityServiceHandle {
     const stats = (await intake.stats(limits)).find((each) => each.name === name);
     if (stats === undefined) throw unknownQueue(name);
     return stats;
+  }
+
+  /** @internal Returns the counts of a queue, or of all subscriptions of a topic, without admitting new messages. */
+  statsOfLanes(name: string, timeout: number): Promise<QueueStats[]> {
+    return this.#locate(name).intake.stats({ timeout }, false);
   }
 
   /** Returns a page of dead letters, in the order of their ids. Read on until a page is empty. */
@@ -364,20 +366,13 @@ export class Queues extends EntityServiceHandle {
     }
   }
 
-  /** Validates a call that release 0.2 does not have. */
   #prepare(
     method: string,
     source: Subscription<unknown> | string,
     options: RequestOptions,
     others?: readonly string[],
   ): Located & { limits: RequestOptions } {
-    const call = { limits: this.#limits(`queues.${method}`, options, others), ...this.#locate(source) };
-    if (clusterSupports(this.#lifetime.host.owner, '0.3')) return call;
-    throw unsupported(
-      call.name,
-      `call ${method} on`,
-      'a process of the cluster runs Troupe 0.2. Finish the upgrade first',
-    );
+    return { limits: this.#limits(`queues.${method}`, options, others), ...this.#locate(source) };
   }
 
   async #send(
@@ -391,11 +386,8 @@ export class Queues extends EntityServiceHandle {
     this.#mustRun(target);
     const { name, entity } = target;
     if (options.transaction !== undefined) {
-      const { owner, defaults } = this.#lifetime.host;
-      const note = defaults.get('messageIdsFromClock') ? noteOf(message) : undefined;
-      const staged = note === undefined ? message : { ...message, hasNote: true };
-      const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: staged };
-      return await tellInTransaction(owner, options.transaction, tell, note);
+      const tell = { type: entity.name, key: '', kind: 'addCommitted', payload: message };
+      return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell);
     }
     if (!this.#producers.has(name)) {
       const { ref, intake } = this.#locate(target as Subscription<unknown>);

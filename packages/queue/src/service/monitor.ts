@@ -1,7 +1,6 @@
 /** The health and metrics of queues. Their store and shards report themselves. */
 
 import type { MetricSample } from '@troupe/actors/host';
-import { kernelOf } from '@troupe/entity/extension';
 import { addCheck, type Lifetime, limitedCall } from '@troupe/service-kit';
 import { MESSAGE_STATES } from '../data/format.ts';
 import type { Named } from '../definition/definitions.ts';
@@ -10,12 +9,11 @@ import type { Queues } from './handle.ts';
 
 export function monitorQueues(lifetime: Lifetime, definitions: readonly Named<unknown>[], handle: Queues): void {
   const { host, name } = lifetime;
-  const refs = definitions.map(({ entity }) => entity.refOn(kernelOf(host.owner) as never, ''));
   addCheck(lifetime, 'queue', async (query) => {
     const timeout = query.timeout / 2;
     // A queue that does not answer is left out. The parts of its store and shards give the reason.
-    const asks = refs.map((ref) =>
-      limitedCall(host, 'stats', { timeout }, () => ref.ask.stats(undefined, { timeout })),
+    const asks = definitions.map((each) =>
+      limitedCall(host, 'stats', { timeout }, () => handle.statsOfLanes(each.name, timeout)),
     );
     const all = (await Promise.allSettled(asks)).flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
     const full = all.filter(({ depth, maxDepth }) => depth >= maxDepth).map((each) => each.name);

@@ -1,9 +1,10 @@
 /** Starts the queues of one process, and attaches to them. */
 
 import { optionInvalid, type System } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
 import type { StartOptions as EntityOptions } from '@troupe/entity';
 import { describeNamespace, startNamespace } from '@troupe/entity/extension';
-import { classifyStates, type Part } from '@troupe/entity/internal';
+import { askEntity, CoordinatorLink, classifyStates, type Part, partOf } from '@troupe/entity/internal';
 import {
   attachService,
   type ClientOwner,
@@ -18,6 +19,7 @@ import { prepareQueues } from '../client/intake-client.ts';
 import { NodeConsumers } from '../client/node-consumers.ts';
 import { depthOf, type State } from '../data/format.ts';
 import type { DurableTopic, QueueDefinition } from '../definition/definitions.ts';
+import { subscriptionHandlers } from '../entity/queue-entity.ts';
 import { recoverFromExited } from './exited-workers.ts';
 import { Queues } from './handle.ts';
 import { monitorQueues } from './monitor.ts';
@@ -39,6 +41,7 @@ export interface StartOptions extends AttachOptions, PlacementOptions, Pick<Enti
   readonly queues: QueueDefinitions;
 }
 
+const MOVE_TIMEOUT = 5_000;
 const NAME_DEFAULT = 'queues';
 
 /**
@@ -84,6 +87,7 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
       const closing = consumers.closeAll(host);
       // A drain waits for the consumers as it does for actors, within its timeout.
       if (phase === 'stopping') await closing;
+      else partOf(system.kernel, CoordinatorLink, 'queue').coordinator?.departure.waitFor(closing);
     };
     lifetime.onClose(host.beforeShutdown(beforeShutdown));
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
@@ -94,9 +98,20 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     const types = entities.map(({ name }) => name);
     // The first message tries again, and reports the error.
     if (types.length > 0) await prepareQueues(system.kernel, types).catch(() => {});
+    if (system.cluster?.role === 'host' && clusterSupports(system, '0.5')) await untilSubscribed(system, queues);
     return handle;
   };
   return { entities, open };
+}
+
+/** Waits until each topic has moved away from a host that lacks one of its subscriptions. */
+async function untilSubscribed({ kernel }: System, queues: QueueDefinitions): Promise<void> {
+  const asks = queues.flatMap(({ entity, queueSettings }) =>
+    subscriptionHandlers(queueSettings).map((kind) =>
+      askEntity(kernel, { type: entity.name, key: '', kind, payload: undefined, timeout: MOVE_TIMEOUT }),
+    ),
+  );
+  await Promise.allSettled(asks);
 }
 
 /**

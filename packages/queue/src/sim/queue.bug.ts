@@ -4,7 +4,7 @@ import { type MutationBug, mutationBug } from '@troupe/test/mutations';
 
 export const bugs: readonly MutationBug[] = [
   mutationBug('queue-1', 'a repeated deduplication id is stored again', {
-    'queue/src/entity/admission.ts': ['earlier[2] <= this.now', 'true'],
+    'queue/src/entity/admission.ts': ['earlier[2] > this.now - ageOf(appended, this.ctx)', 'false'],
   }),
   mutationBug('queue-2', 'the next message of a key starts while the first waits for its retry', {
     'queue/src/lanes/lane.ts': [

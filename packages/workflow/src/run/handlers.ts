@@ -14,7 +14,7 @@ import { rulesForNewRun } from '../run-rules.ts';
 import { hasOutcome, mayRepeat, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
 import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
-import { acquireNext, releaseSlot } from '../slots.ts';
+import { acquireNext, releaseSlot, startOrder } from '../slots.ts';
 import { sweep } from './continuation.ts';
 import { awaitsFetch, beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
@@ -73,6 +73,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
     readOnly: ['get', 'items', 'output', 'mayRepeat'],
     hooks: {
       versionOf: ({ version = 1 }) => version,
+      ...startOrder(definition),
       indexOf: ({ indexed }) => indexed,
       // A run that an unread event starts keeps the nonce, so a repeated send is still recognized.
       requestScope: ({ rules, nonce, startedAt }, payload) =>

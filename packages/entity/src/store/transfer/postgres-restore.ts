@@ -88,7 +88,6 @@ async function insert(
     records.filter(({ type }) => type === STAGED).map(({ key, record }) => ({ ...stagedOf(key), record })),
     `INSERT INTO ${table}_staged (type, position, random, message)
       SELECT * FROM unnest($1::text[], $2::bigint[], $3::text[], $4::bytea[])`,
-    // A later enqueue waits only for direct rows, and would overtake those of a relay.
     ({ type, id }) => (id[1].endsWith(DIRECT) ? type + DIRECT : type),
     ({ id }) => id[0],
     ({ id }) => id[1].replace(DIRECT, ''),
