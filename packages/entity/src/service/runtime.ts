@@ -104,6 +104,7 @@ export async function startRuntime<H extends EntityServiceHandle>(
       handoffTimeout,
       isExclusive: store.isExclusive && cluster === undefined,
       acceptsAnyType: store.acceptsAnyType ?? impliesAnyType(kernel, option, kind),
+      mayRejectTypes: store.acceptsAnyType !== true,
       hasCollections: store.listItems !== undefined,
       isInCluster: cluster !== undefined,
       ...(store.group && { group: store.group.name }),

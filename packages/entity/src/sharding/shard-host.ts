@@ -83,6 +83,7 @@ export class ShardHost implements Surroundings, KernelListener {
   name = '';
   types: ReadonlyMap<string, EntityType> = new Map();
   acceptsAnyType = true;
+  mayRejectTypes = false;
   isolatesState = false;
   private hasCollections = false;
   private readonly shards = new Map<number, Shard>();
@@ -156,7 +157,17 @@ export class ShardHost implements Surroundings, KernelListener {
 
   configure(
     types: readonly EntityType[],
-    { kind, name, activeMax, handoffTimeout, isExclusive, hasCollections, acceptsAnyType, isInCluster }: HostSettings,
+    {
+      kind,
+      name,
+      activeMax,
+      handoffTimeout,
+      isExclusive,
+      hasCollections,
+      acceptsAnyType,
+      mayRejectTypes,
+      isInCluster,
+    }: HostSettings,
   ): void {
     this.kind = kind;
     this.name = name;
@@ -171,6 +182,7 @@ export class ShardHost implements Surroundings, KernelListener {
     this.codeWaits.isInCluster = isInCluster;
     this.lasting.isFinishing = false;
     this.acceptsAnyType = acceptsAnyType !== false;
+    this.mayRejectTypes = mayRejectTypes === true;
     this.isolatesState = this.kernel.use(Defaults).get('isolatesEntityState');
     for (const router of this.routers) {
       router.readers ??= new Set();

@@ -5,7 +5,7 @@ import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import { partIdsOf, type StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
-import { endOf, peekRecord } from '../data/record.ts';
+import { type EntityRecord, endOf, peekRecord } from '../data/record.ts';
 import { ReadHealth } from '../delivery/blame.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { moved } from '../errors.ts';
@@ -106,11 +106,13 @@ export class StoreClient {
     const record = activation.contents.earlyRecord ?? loaded;
     const { type, key, shard, epoch } = activation;
     const now = activation.now();
-    const { reminders = [], extras } = peekRecord(type.name, record) ?? {};
+    const saved = peekRecord(type.name, record);
+    const { reminders = [], extras } = saved ?? {};
     const since = Math.min(nextDue(reminders), extras?.outbox?.retryAt ?? Infinity);
     const overdue = since === Infinity ? POSTPONE.max / 10 : now - since;
     const delay = Math.min(Math.max(need === undefined ? overdue : Math.ceil(overdue / 4), POSTPONE.min), POSTPONE.max);
-    if (need !== undefined) void activation.surroundings.codeWaits.report(need, delay);
+    if (need !== undefined && (saved === undefined || holdsWork(type.name, saved)))
+      void activation.surroundings.codeWaits.report(need, delay);
     const dueAt = now + delay;
     const changes = [{ type: type.name, key, shard, epoch, record, dueAt, expected: endOf(record) }];
     return (await this.call<readonly number[]>(type.name, { op: 'entity-save', changes })).length === 0;
@@ -119,4 +121,10 @@ export class StoreClient {
   private call<T>(type: string, message: CoordinatorMessage): Promise<T> {
     return routerFor(this.kernel, type).coordinator.call(0, message) as Promise<T>;
   }
+}
+
+/** A record can also be due only to delete expired data, such as request ids or a run at the end of its retention. */
+function holdsWork(type: string, { reminders, extras }: EntityRecord): boolean {
+  const deletions = namespaceOf(type) === 'workflow' ? ['expire', 'sweep'] : [];
+  return Boolean(extras?.outbox ?? extras?.inbox) || reminders.some(([, kind]) => !deletions.includes(kind));
 }
