@@ -89,11 +89,11 @@ type Application = Awaited<ReturnType<typeof start>>;
 type World = ProcessWorld<Record<string, Application>, unknown>;
 
 /** Only the process `web`, a client with the new code, runs at first. */
-function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>, store = memoryStore()) {
+async function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>, store = memoryStore()) {
   const all: Record<string, Setup> = { web: { ...NEW.all, queues: [Emails], role: 'client' }, ...setups };
   events = [];
   const processes = replicas(Object.keys(all), ({ name }: { name: string }) => start(name, all[name] as Setup, store));
-  return simulateProcesses({ processes }, async (world) => {
+  await simulateProcesses({ processes }, async (world) => {
     for (const name of Object.keys(setups)) world.kill(name);
     await world.whenUp('web');
     await run(world);

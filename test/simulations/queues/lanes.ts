@@ -2,11 +2,13 @@
  * Calls the entity of a topic as its producers, consumers and operators do, and predicts each reply.
  * Consumers crash and repeat requests, the clock is set back, and the service restarts with other settings.
  */
+
 import type { EntityItemChange } from '@troupe/entity';
 import { encodeValue } from '@troupe/entity/extension';
 import { decodeSaved } from '@troupe/entity/internal';
 import { intakeKey } from '@troupe/queue/internal';
 import { createSystem } from '@troupe/threads';
+import { toSignedIds } from '../../../packages/queue/src/entity/legacy/signed-ids.ts';
 import { type Application, codeOf, type Model, type Run } from '../../../packages/simulations/src/model/run.ts';
 import { type ModelSimulation, modelSimulation } from '../../../packages/simulations/src/model/simulation.ts';
 import { redrawThresholds } from '../thresholds.ts';
@@ -207,7 +209,8 @@ class LanesModel implements Model {
 
   async #add(batch: readonly Submission[] = this.#topic.draw(6)): Promise<void> {
     const [run, topic] = [this.#run, this.#topic];
-    const { ids, fullLane } = await topic.ref.ask.add(batch.map(({ message }) => message));
+    const reply = await topic.ref.ask.add(batch.map(({ message }) => message));
+    const { ids, fullLane } = 'ids' in reply ? reply : toSignedIds(reply);
     for (const [index, each] of batch.slice(0, ids.length).entries())
       run.expect('the id of a message', ids[index], topic.repeatOf(each) ?? topic.fullLane ?? topic.admit(each));
     const rest = batch.slice(ids.length);

@@ -270,6 +270,7 @@ export class Coordinator implements Coordinating, KernelListener {
   }
 
   async knows(type: string): Promise<boolean> {
+    if (type.includes(':troupe.')) return true;
     if (this.store.acceptsAnyType && (await this.store.load([definitionRecordOf(type)]))[0] !== undefined) return true;
     await this.peers?.refreshAgain();
     return this.members.some(({ catalogue }) => typesOf(catalogue).includes(type));
