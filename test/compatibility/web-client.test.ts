@@ -57,7 +57,9 @@ const PAIRS = [
 ] as const;
 
 describe.each(releasesFrom('4a16bb55'))('the web package of release %s (needs the Git history)', (commit) => {
-  it.skipIf(!hasCommit(commit)).each(PAIRS)('has a %s that works under the defaults of %s', async (side, defaults) => {
+  // A session needs a gateway of at least 0.4.
+  const pairs = commit === '4a16bb55' ? PAIRS.slice(0, -1) : PAIRS;
+  it.skipIf(!hasCommit(commit)).each(pairs)('has a %s that works under the defaults of %s', async (side, defaults) => {
     using release = checkOut(commit, 'packages/web');
     // The released gateway runs on the services of this checkout.
     symlinkSync(
@@ -75,7 +77,7 @@ describe.each(releasesFrom('4a16bb55'))('the web package of release %s (needs th
     );
     const clientOf = (authorization: string) =>
       createClient<typeof served.gateway>({
-        ...(side === 'gateway' && { defaults }),
+        ...((side === 'gateway' || commit !== '4a16bb55') && { defaults }),
         url: served.url,
         headers: { authorization },
       });
