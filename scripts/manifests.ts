@@ -60,7 +60,7 @@ function checkOne(
     if (!isFile) findings.push({ path, problem: `expected an entry below ./src/ that exists, got ${target}` });
   }
   for (const sibling of packages) {
-    const range = manifest.dependencies?.[sibling.manifest.name];
+    const range = { ...manifest.dependencies, ...manifest.peerDependencies }[sibling.manifest.name];
     if (range !== undefined) expect(`the range of ${sibling.manifest.name}`, `^${sibling.manifest.version}`, range);
   }
   for (const file of ['README.md', 'tsconfig.json']) {

@@ -5,6 +5,7 @@
  * - `dist/tarballs` holds the separate packages, which are installed together in a test project. There, `troupe` is
  *   only a facade. The self-contained tarball must stay out of that directory, or `npm install *.tgz` could install two
  *   copies of every package.
+ * - `dist/raft`, `dist/pbft`, `dist/snapshot` and `dist/dht` hold those that one protocol needs.
  *
  * Are-the-types-wrong takes seconds for each entry point, so it checks only the main one. With `--lint-all`, the two
  * linters check every entry point of every tarball.
@@ -17,6 +18,7 @@ import { formatMessage } from 'publint/utils';
 import { runTool } from '../run-tool.ts';
 import { ROOT, readJson } from '../workspace.ts';
 import { build, packFolders, type Staged } from './build.ts';
+import { writeProtocolFolders } from './protocol-folders.ts';
 import type { PublishedManifest } from './publish-manifest.ts';
 import { smoke } from './smoke.ts';
 import { FACADE } from './standalone.ts';
@@ -39,6 +41,7 @@ for (const [index, [{ id, manifest }, staged]] of [...separate].entries()) {
   tarballs.push(tarball);
   await check(staged, tarball);
 }
+writeProtocolFolders(separate, DIST);
 const [single] = packFolders([standalone], DIST) as [string];
 await check(standalone, single);
 if (problems.length === 0) problems.push(...(await smoke([...separate.keys()], tarballs)));

@@ -18,7 +18,7 @@ const FILES = {
     import { startEntities } from 'troupe/entity';
     import { createGateway } from 'troupe/web';
     import { Counter } from './counter.ts';
-    await using system = await createSystem({ nodes: 1 });
+    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
     await startEntities(system, { entities: [Counter], storage: 'memory' });
     const gateway = createGateway(system, {
       authenticate: () => ({ id: 'ann' }),

@@ -9,6 +9,7 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** A temporary directory without a `node_modules` above it. */
     readonly outside: string;
+    /** The folders of the protocols are beside it. */
     readonly tarball: string;
     /** The project in which npm installed the tarball. Its subdirectories share that installation. */
     readonly installed: string;
@@ -25,7 +26,7 @@ export default async function install(tests: TestProject): Promise<() => void> {
     const project = new Project(join(outside, 'npm'), {});
     const tarball =
       process.env['TROUPE_TARBALL'] ??
-      (await project.run('node', join(ROOT, 'scripts/pack/pack-standalone.ts'), outside)).trim();
+      (await project.run('node', join(ROOT, 'scripts/pack/pack-standalone.ts'), outside, '--protocols')).trim();
     await project.run(...NPM_INSTALL, tarball);
     for (const name of TOOLS) {
       const link = join(project.folder, 'node_modules', name);

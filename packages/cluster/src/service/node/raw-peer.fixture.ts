@@ -91,6 +91,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     abort: async () => {},
   };
   const system = await createSystem({
+    defaults: '0.4',
     cluster: { connect: async () => network },
     logger,
     handleSigterm: false,
