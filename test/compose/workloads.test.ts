@@ -1,7 +1,7 @@
 import { Refusal } from 'troupe';
 import { durableFifo } from 'troupe/broadcast';
 import { protocol, replicated } from 'troupe/compose';
-import { explore } from 'troupe/sim';
+import { coreRunnable, explore, RandomChooser } from 'troupe/sim';
 import {
   behavesLike,
   CONSENSUS,
@@ -84,6 +84,17 @@ it('a simulation finds a handler that hangs while the others answer', async () =
     expect(await violationOf(simulation(locked, REGISTER, { needsAll: true, settleTicks }), 1)).toContain(
       'write at n2',
     );
+  // In a workload of the user's, a call may wait by design.
+  const own = simulation(
+    locked,
+    { property: 'any', calls: { ...REGISTER.calls }, check: () => true },
+    { needsAll: true },
+  );
+  const { violation, reached } = await coreRunnable(own as never).run(new RandomChooser(0));
+  expect(violation).toBeUndefined();
+  expect(Object.keys(own.sometimes ?? {}).filter((name) => !reached.includes(name))).toEqual([
+    'write answers after the faults',
+  ]);
 });
 
 it('an exploration tells total order from FIFO order', async () => {

@@ -10,7 +10,7 @@ import { defectIn, type HandlerReply } from '../core/outcome.ts';
 import { findTable } from '../core/replicated.ts';
 import type { Part } from '../core/state.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
-import { handlersOf, type Workload } from './workload.ts';
+import { handlersOf, isWaitFree, type Workload } from './workload.ts';
 
 /** The options of `simulation`. */
 export interface WorkloadOptions {
@@ -33,7 +33,9 @@ export interface WorkloadHistory extends ClientHistory {
     /** The number of earlier events. */
     readonly from: number;
     /** The handler and the member of each call that has no reply, or that timed out. */
-    readonly unanswered: Map<RequestId, string>;
+    readonly unanswered: Map<RequestId, readonly [handler: string, member: NodeId]>;
+    /** The handlers that have answered. */
+    readonly answered: Set<string>;
   };
   /** The message of the first failure other than a timeout or a `Refusal`. */
   defect: string | null;
@@ -54,7 +56,7 @@ const SHORT_ELECTIONS = {
 /**
  * Creates a simulation of a core from `protocol` or `replicated`. Clients call random members under crashes, power losses,
  * disk faults and partitions. The results must pass the workload's check, and in the end every handler must
- * answer at every running member.
+ * answer.
  *
  * Make it a module's default export, for `troupe sim` and `troupe explore`. Spread it to replace any field.
  *
@@ -112,10 +114,14 @@ export function simulation<S extends HandlerShape>(
           .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
         'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
       'every handler answers in the end': ({ observed: { probes } }) =>
+        !isWaitFree(workload) ||
         !probes?.unanswered.size ||
-        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.`,
+        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.`,
     },
-    sometimes: { 'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok') },
+    sometimes: {
+      'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok'),
+      ...Object.fromEntries(isWaitFree(workload) ? [] : handlers.slice(0, -1).map(answersAfterFaults)),
+    },
     exploration: {
       nodes: 2,
       timeouts: elections,
@@ -125,6 +131,10 @@ export function simulation<S extends HandlerShape>(
     },
   };
   return built as never;
+}
+
+function answersAfterFaults(handler: string): [string, (view: { readonly observed: WorkloadHistory }) => boolean] {
+  return [`${handler} answers after the faults`, ({ observed }) => observed.probes?.answered.has(handler) === true];
 }
 
 function tablesIn(core: object): number {
@@ -190,12 +200,16 @@ function observerOf(
     init: () => ({ ...newHistory(), finals: new Map(), defect: null }),
     on(history, occurrence, now) {
       if (occurrence.kind === 'request' && now >= probeAt) {
-        history.probes ??= { from: history.events.length, unanswered: new Map() };
-        history.probes.unanswered.set(occurrence.id, `${occurrence.request.handler} at ${occurrence.node}`);
+        history.probes ??= { from: history.events.length, unanswered: new Map(), answered: new Set() };
+        history.probes.unanswered.set(occurrence.id, [occurrence.request.handler, occurrence.node]);
       } else if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
       noteCall<HandlerShape<never>>(history, occurrence, calls);
       if (occurrence.kind !== 'reply') return;
-      if (occurrence.reply.error?.code !== 'TROUPE_PROTOCOL_TIMEOUT') history.probes?.unanswered.delete(occurrence.id);
+      const [probed] = history.probes?.unanswered.get(occurrence.id) ?? [];
+      if (probed !== undefined && occurrence.reply.error?.code !== 'TROUPE_PROTOCOL_TIMEOUT') {
+        history.probes?.unanswered.delete(occurrence.id);
+        history.probes?.answered.add(probed);
+      }
       if (history.probes === undefined && history.finals.has(occurrence.id))
         history.finals.set(occurrence.id, occurrence.reply);
       history.defect ??= defectIn(occurrence.reply) ?? null;

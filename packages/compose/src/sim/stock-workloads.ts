@@ -7,6 +7,7 @@ import { tableOf } from '../core/replicated.ts';
 import { tableContext } from '../core/table/table-context.ts';
 import { decode, encode } from '../core/table/values.ts';
 import type { Workload } from './workload.ts';
+import { waitFree } from './workload.ts';
 
 const REFUSED = { threw: 'Refusal' };
 
@@ -24,7 +25,7 @@ export function behavesLike<S extends CoreShape>(specification: Core<S>, calls: 
   for (const name of Object.keys(calls ?? {})) if (!has(handlers, name)) throw unknownHandler(name, handlers);
   return {
     property: 'the history is linearizable',
-    calls,
+    calls: waitFree(calls),
     refusalOutput: REFUSED,
     check: (history) => explained(history, modelOf(specification)),
   };
@@ -68,7 +69,7 @@ const agree = (results: readonly unknown[]): true | string =>
 /** A linearizable register. `write(value)` sets it, and `read()` returns the value, or null at first. */
 export const REGISTER: Workload = {
   property: 'the register is linearizable',
-  calls: { write: (n) => n, read: none },
+  calls: waitFree({ write: (n) => n, read: none }),
   check: (history) => explained(history, register()),
   async checkMeasured({ ask, callers }) {
     const value = await ask('read');
@@ -79,7 +80,7 @@ export const REGISTER: Workload = {
 /** A linearizable store. `put({ key, value })` sets a key, and `get(key)` returns its value, or null or undefined. */
 export const KEY_VALUE: Workload = {
   property: 'the store is linearizable',
-  calls: { put: (value, key) => ({ key, value }), get: (_, key) => key },
+  calls: waitFree({ put: (value, key) => ({ key, value }), get: (_, key) => key }),
   check(history) {
     const keyed = ({ f, value }: Call): Call =>
       f === 'get' ? { f, key: value as string } : { f, ...(value as object) };
@@ -92,7 +93,7 @@ export const KEY_VALUE: Workload = {
 /** An eventually consistent counter. `add(amount)` raises it, and `read()` returns the total. */
 export const COUNTER: Workload = {
   property: 'the counter converges to the sum',
-  calls: { add: (n) => n, read: none },
+  calls: waitFree({ add: (n) => n, read: none }),
   isEventual: true,
   check(history, finals) {
     for (const read of succeeded(history, 'read')) {
@@ -114,7 +115,7 @@ const itemsOf = (output: unknown): unknown[] | undefined =>
 /** A grow-only set, or a reliable broadcast. `add(item)` adds a number, and `read()` returns an array or a Set. */
 export const SET: Workload = {
   property: 'every acknowledged item reaches every member once',
-  calls: { add: (n) => n, read: none },
+  calls: waitFree({ add: (n) => n, read: none }),
   isEventual: true,
   check(history, finals) {
     for (const read of succeeded(history, 'read')) {
@@ -152,7 +153,10 @@ const logModel: Model<readonly unknown[], Call, unknown> = {
  */
 export const LOG: Workload = {
   property: 'the logs are linearizable',
-  calls: { append: (value, key) => ({ key, value }), poll: (n, key) => ({ key, offset: n % 3 === 0 ? 1 : 0 }) },
+  calls: waitFree({
+    append: (value, key) => ({ key, value }),
+    poll: (n, key) => ({ key, offset: n % 3 === 0 ? 1 : 0 }),
+  }),
   check: (history) => explained(history, logModel),
   checkMeasured: ({ ask, callers }) =>
     all(callers.map(async ({ key, last, count }) => isSame(await ask('poll', { key, offset: count - 1 }), [last]))),
@@ -161,7 +165,7 @@ export const LOG: Workload = {
 /** `generate()` returns a value that no other call returns. */
 export const UNIQUE_IDS: Workload = {
   property: 'the ids are unique',
-  calls: { generate: none },
+  calls: waitFree({ generate: none }),
   check(history) {
     const ids = succeeded(history, 'generate').map(({ output }) => fingerprint(output));
     const repeated = ids.find((id, index) => ids.indexOf(id) < index);
@@ -173,7 +177,7 @@ export const UNIQUE_IDS: Workload = {
 /** Consensus on one value. Every `propose(value)` returns the same value, which one of them has proposed. */
 export const CONSENSUS: Workload = {
   property: 'one proposed value is chosen',
-  calls: { propose: (n) => n },
+  calls: waitFree({ propose: (n) => n }),
   check(history) {
     const decisions = succeeded(history, 'propose');
     const invented = decisions.find((each) => !offeredBefore(history, 'propose', each).includes(each.output as number));

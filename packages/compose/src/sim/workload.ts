@@ -17,7 +17,8 @@ export interface Workload {
   readonly property: string;
   /**
    * By handler: returns a payload, from a unique positive integer and a key. A benchmark measures the first handler.
-   * A simulation calls all, and the final calls use the last one at every member. Then every handler must answer once more.
+   * A simulation calls all, and the final calls use the last one at every member. A call may wait
+   * for another, but each handler must answer after the faults of some seed.
    */
   readonly calls: Readonly<Record<string, (n: number, key: string) => unknown>>;
   /** Whether members only converge. In a simulation, every member is then up in the end. @default false */
@@ -34,6 +35,16 @@ export interface Workload {
   /** Checks a benchmark, whose history is too long for `check`. Without it, the results are not verified. */
   readonly checkMeasured?: (calls: MeasuredCalls) => boolean | Promise<boolean>;
 }
+
+const WAIT_FREE = new WeakSet<Workload['calls']>();
+
+/** Marks calls that must finish without the help of another, unlike `acquire` of a lock. */
+export function waitFree(calls: Workload['calls']): Workload['calls'] {
+  if (isObject(calls)) WAIT_FREE.add(calls);
+  return calls;
+}
+
+export const isWaitFree = ({ calls }: Workload): boolean => WAIT_FREE.has(calls);
 
 /** Returns the names of a workload's handlers. @throws TROUPE_DEFINITION_INVALID */
 export function handlersOf(workload: Workload): [string, ...string[]] {
