@@ -110,6 +110,12 @@ function isAccepted(run: ReferenceRun, current: ReferenceFunction, turn: Turn): 
   const { error, output, source = -1 } = current.end ?? {};
   const cause = run.turns[source]?.input as Outcome | undefined;
   if (error && (cause?.isUnstorable || parksOn(run, error))) {
+    const { error: failed, attempts } = cause ?? (turn.input as Outcome);
+    const isRetried = (cause ? source : run.applied) < run.retried.turns;
+    ambiguousIf(
+      isRetried && failed && attempts && cause !== turn.input,
+      'a retry may repeat a step whose error was awaited later, or replaced',
+    );
     if (cause !== turn.input || !cause.attempts || run.applied >= run.retried.turns) run.park(error);
     else {
       ambiguousIf(turn.decisions, 'a recorded turn is annulled');
