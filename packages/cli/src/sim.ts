@@ -80,7 +80,7 @@ stack and standalone simulate all services. To select one, use a name such as st
                   priorities (PCT) and the others uniformly at random.
   --replay FILE   Replays a schedule written by --schedule instead of running seeds.
   --schedule FILE Writes the shrunk schedule of a failure to FILE.
-  --html FILE     Writes the space-time diagram of a failure to FILE, as a self-contained page.
+  --html FILE     Writes the space-time diagram of a failure, or of any single seed, as a self-contained page.
   --workers N     The number of worker threads. Default: one per CPU core.
   --stall S       Reports an event as hung after this many seconds. Default: ${SANDBOX_DEFAULTS.stallMilliseconds / 1_000}.
   --memory MB     The heap limit of each worker thread. Default: ${SANDBOX_DEFAULTS.heapMegabytes}.
@@ -90,7 +90,7 @@ stack and standalone simulate all services. To select one, use a name such as st
 Exit codes:
   0         No violation was found.
   1         A property was violated, no seed finished within --seconds, or --strict found a condition never reached.
-            Also if no client operation succeeded, with --strict or defaults: '0.4'.
+            Also if no client operation succeeded, in a simulation with defaults: '0.4'.
   2         Usage error, or the simulation's own code (such as a property or a client) threw.
   130, 143  Interrupted by SIGINT or SIGTERM. Partial results are printed.
 `;
@@ -157,7 +157,8 @@ async function runSeeds(parsed: Arguments): Promise<number> {
   const report = { ...outcome, isCut: outcome.isCut && signal.aborted };
   live?.clear();
   const seconds = elapsed();
-  writeFiles(parsed, report);
+  if (report.found === undefined) await drawPassingSeed(parsed, report);
+  else writeFiles(parsed, report);
   const ended = report.isCut ? endedBy(signal) : undefined;
   const inconclusive = whyInconclusive(parsed, report);
   if (parsed.json)
@@ -212,6 +213,16 @@ async function replay(parsed: Arguments, file: string): Promise<number> {
 function exitCode(violation: BrokenPromise | undefined): number {
   if (violation === undefined) return 0;
   return violation.property.startsWith('TROUPE_SIM_THREW') ? 2 : 1;
+}
+
+async function drawPassingSeed(parsed: Arguments, { name, tally, isCut }: SimulateReport): Promise<void> {
+  if (parsed.html === undefined || isCut) return;
+  if (tally.seeds !== 1)
+    return void process.stderr.write('troupe: No seed failed, so no diagram was written. To draw one, use --seed N.\n');
+  const { outcome, trace } = await replayInSandbox(inSandbox(parsed), parsed.from);
+  const command = commandAgain(parsed, `--seed ${parsed.from}`);
+  const story = { title: `${name}, seed ${parsed.from}`, events: trace, verdict: outcome.violation, command };
+  writeFileSync(parsed.html, drawAsHtml(story));
 }
 
 function writeFiles(parsed: Arguments, { name, found, shrunk }: SimulateReport): void {

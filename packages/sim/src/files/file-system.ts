@@ -1,4 +1,5 @@
 /** The files of one incarnation, with the operations and errors of Linux. Permissions are stored but not enforced. */
+import { hash } from 'node:crypto';
 import { constants, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DirectoryNode, FileNode, type FileTree, systemError, type TreeNode } from '../disk/file-tree.ts';
@@ -23,9 +24,12 @@ const tables = new WeakMap<FileTree, Map<TreeNode, Metadata>>();
 export const textOf = (path: Path): string => Buffer.from(path).toString();
 
 export class FileSystem {
+  /** Returns whether the process dies before the next step of the current call. */
+  isInterrupted = (): boolean => false;
   private readonly process: Incarnation;
   private readonly descriptors = new Map<number, OpenFile>();
   private nextDescriptor = FIRST_DESCRIPTOR;
+  private suffixes = 0;
 
   constructor(process: Incarnation) {
     this.process = process;
@@ -84,6 +88,13 @@ export class FileSystem {
     const first = isRecursive && dirname(path) !== path ? this.makeDirectory(dirname(path), mode, true) : undefined;
     this.create(at, new DirectoryNode(), mode);
     return isRecursive ? (first ?? path) : undefined;
+  }
+
+  /** Returns six characters for `mkdtemp`. They use no choice of the run, which would shift those of a saved schedule. */
+  nextSuffix(): string {
+    return hash('sha256', `${this.process.name} ${this.process.number} ${this.suffixes++}`, 'base64')
+      .replace(/\W/g, '')
+      .slice(0, 6);
   }
 
   link(from: Path, to: Path): void {
@@ -158,7 +169,8 @@ export class FileSystem {
 
   /** Injects the disk's faults. The rest of an event in which the process has exited changes nothing either. */
   mayFail(needsSpace: boolean): void {
-    const fault = this.process.main.isAlive ? this.process.disk.writeFault(needsSpace) : 'failed';
+    const fault =
+      this.process.main.isAlive && !this.isInterrupted() ? this.process.disk.writeFault(needsSpace) : 'failed';
     if (fault !== undefined) throw systemError(fault === 'full' ? 'ENOSPC' : 'EIO');
   }
 

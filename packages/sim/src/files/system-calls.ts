@@ -112,8 +112,8 @@ export const CHANGES: Readonly<Record<string, SystemCall>> = {
   mkdir: (files, path: Path, mode: number, isRecursive: boolean) =>
     files.makeDirectory(textOf(path), mode, isRecursive),
   mkdtemp(files, prefix: Path, encoding: Encoding) {
-    for (let number = 0; ; number++) {
-      const path = `${textOf(prefix)}${String(number).padStart(6, '0')}`;
+    for (;;) {
+      const path = `${textOf(prefix)}${files.nextSuffix()}`;
       if (files.locate(path, { forChange: true }).node !== undefined) continue;
       files.makeDirectory(path, 0o700, false);
       return encoded(path, encoding);

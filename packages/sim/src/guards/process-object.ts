@@ -12,7 +12,12 @@ export interface ProcessObject {
   exitThread(code: number, error: Error): void;
 }
 
-/** Thrown by `process.exit` to unwind the code of a process that has exited. */
+export const REAL_PROCESS: NodeJS.Process = process;
+
+/** Whether the running thread has its own view of `process`, which keeps its changes to itself. */
+export const hasOwnProcess = (): boolean => process !== REAL_PROCESS;
+
+/** Thrown to unwind the code of a process that has exited. */
 export class ProcessExited extends Error {}
 
 const LISTENING = [
@@ -38,12 +43,16 @@ export function redirectProcessObject(find: () => ProcessObject | undefined): ()
     real[name] = (...args) => {
       const simulated = find();
       if (simulated !== undefined && name === 'exit') return exit(simulated, Number(args[0] ?? 0));
-      if (simulated === undefined || !OWN_EVENTS.test(String(args[0]))) return original.apply(process, args);
-      const result = (simulated.events[name as 'on'] as AnyFunction)(...args);
-      return result === simulated.events ? process : result;
+      const isOwn = simulated !== undefined && OWN_EVENTS.test(String(args[0]));
+      const result = isOwn ? (simulated.events[name as 'on'] as AnyFunction)(...args) : original.apply(real, args);
+      return result === (isOwn ? simulated.events : real) ? process : result;
     };
   // signal-exit wraps these two, and a killed process cannot unwrap them.
   const { emit, reallyExit } = real;
+  real['emit'] = function (this: unknown, ...args) {
+    const simulated = this !== real && args[0] === 'exit' ? find() : undefined;
+    return simulated === undefined ? emit?.apply(real, args) : simulated.events.emit('exit', args[1]);
+  };
   return () => {
     Object.assign(real, { emit, reallyExit });
     for (const [name, original] of originals) real[name] = original;

@@ -1,6 +1,6 @@
 /** Finds, reads and compiles the application's modules. The results are cached, because every incarnation needs them. */
 import { readFileSync } from 'node:fs';
-import { createRequire, isBuiltin } from 'node:module';
+import { createRequire, isBuiltin, stripTypeScriptTypes } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import vm from 'node:vm';
 import { initSync, parse } from 'cjs-module-lexer';
@@ -79,8 +79,7 @@ export class ModuleSources {
   }
 
   /** Returns the names that an ES module can import from a CommonJS module, as Node.js detects them. */
-  exportNames(url: string): readonly string[] {
-    const source = this.get(url);
+  exportNames(url: string, source: Source = this.get(url)): readonly string[] {
     if (source.exportNames !== undefined) return source.exportNames;
     initSync();
     const { exports, reexports } = parse(source.text);
@@ -94,6 +93,11 @@ export class ModuleSources {
         // Node.js also ignores a re-export that is missing or is not CommonJS.
       }
     return exports;
+  }
+
+  /** Compiles a file of a simulated disk. It is not cached, because it differs between processes. */
+  compileWritten(url: string, text: string): Source {
+    return this.compile(url, /\.[cm]?ts$/.test(url) ? stripTypeScriptTypes(text) : text);
   }
 
   private compile(url: string, code = needsTranspiling(url) ? transpileForRequire(url) : undefined): Source {

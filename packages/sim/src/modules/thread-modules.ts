@@ -4,15 +4,19 @@
  */
 import { createRequire } from 'node:module';
 import { dirname, posix } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import v8 from 'node:v8';
 import vm from 'node:vm';
 import { currentProcess } from '@troupe/actors/host';
 import type { RegistryScope } from '@troupe/protocol/internal';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
+import type { FileTree } from '../disk/file-tree.ts';
 import { simError } from '../errors.ts';
+import type { AnyFunction } from '../guards/guards.ts';
+import { hasOwnProcess } from '../guards/process-object.ts';
 import type { Incarnation } from '../processes/incarnation.ts';
-import { ModuleSources, type Target } from './module-source.ts';
+import { ModuleSources, type Source, type Target } from './module-source.ts';
+import { readWritten, resolveWritten } from './written-modules.ts';
 
 const sources = new ModuleSources(importOnRunningThread);
 
@@ -90,6 +94,7 @@ export class ThreadModules implements RegistryScope {
   /** Evaluates a module as the entry point of the process, and returns its exports. */
   async runEntry(url: string): Promise<object> {
     this.entry = this.host.cluster.loop.unguarded(() => sources.resolve('import', url, url)).url;
+    if (hasOwnProcess()) process.argv = [process.execPath, fileURLToPath(this.entry), ...process.argv.slice(2)];
     return (await this.import(url)).namespace;
   }
 
@@ -126,13 +131,15 @@ export class ThreadModules implements RegistryScope {
   private async create({ url, isShared }: Target): Promise<vm.Module> {
     if (isShared) {
       const real = await import(url);
-      return synthetic(url, Object.keys(real), (name) => real[name]);
+      const ofProcess = (name: string): unknown => (name === 'default' ? process : Reflect.get(process, name));
+      return synthetic(url, Object.keys(real), url === 'node:process' ? ofProcess : (name) => real[name]);
     }
     this.onLoad(url);
-    const source = await sources.load(url);
-    if (source.wrapper !== undefined)
-      return synthetic(url, ['default', ...sources.exportNames(url)], (name) =>
-        name === 'default' ? this.runCommonJs(url) : Object(this.runCommonJs(url))[name],
+    const source = this.written(url, 'ERR_MODULE_NOT_FOUND') ?? (await sources.load(url));
+    const { wrapper } = source;
+    if (wrapper !== undefined)
+      return synthetic(url, ['default', ...sources.exportNames(url, source)], (name) =>
+        name === 'default' ? this.runCommonJs(url, wrapper) : Object(this.runCommonJs(url, wrapper))[name],
       );
     return new vm.SourceTextModule(source.text, {
       identifier: url,
@@ -141,29 +148,50 @@ export class ThreadModules implements RegistryScope {
     });
   }
 
-  private runCommonJs(url: string): unknown {
+  private get files(): FileTree {
+    return (this.host.cluster.options.process as Incarnation).disk.files;
+  }
+
+  private written(url: string, codeIfDeleted: string): Source | undefined {
+    const text = readWritten(this.files, url, codeIfDeleted);
+    return text === undefined ? undefined : sources.compileWritten(url, text);
+  }
+
+  private runCommonJs(url: string, wrapper: AnyFunction): unknown {
     const filename = fileURLToPath(url);
     const known = this.required[filename];
     if (known !== undefined) return known.exports;
     this.onLoad(url);
     const real = createRequire(url);
     const { loop } = this.host.cluster;
+    const findWritten = (specifier: string) => loop.unguarded(() => resolveWritten(this.files, specifier, filename));
+    const resolve = (specifier: string, options?: object) =>
+      (options === undefined && findWritten(specifier)) || real.resolve(specifier, options);
     const require = (specifier: string): unknown => {
+      const written = findWritten(specifier);
       // A registered loader uses real clocks, files and threads.
-      const target = loop.unguarded(() => sources.resolve('require', specifier, url));
+      const target =
+        written === undefined
+          ? loop.unguarded(() => sources.resolve('require', specifier, url))
+          : { url: pathToFileURL(written).href, isShared: false };
+      if (target.isShared) return target.url === 'node:process' ? process : real(specifier);
+      const cached = this.required[fileURLToPath(target.url)];
+      if (cached !== undefined) return cached.exports;
+      const next = loop.unguarded(
+        () => this.written(target.url, 'MODULE_NOT_FOUND')?.wrapper ?? sources.wrapperOf(target.url),
+      );
       // A `vm` module cannot be linked synchronously, so a required ES module is shared too.
-      return target.isShared || loop.unguarded(() => sources.wrapperOf(target.url)) === undefined
-        ? real(specifier)
-        : this.runCommonJs(target.url);
+      return next === undefined ? real(specifier) : this.runCommonJs(target.url, next);
     };
     const module = { id: filename, filename, path: dirname(filename), exports: {}, children: [], require };
     this.required[filename] = module;
     Object.assign(require, real, {
+      resolve: Object.assign(resolve, real.resolve),
       cache: this.required,
       main: this.entry && this.required[fileURLToPath(this.entry)],
     });
     try {
-      sources.wrapperOf(url)?.call(module.exports, module.exports, require, module, filename, module.path);
+      wrapper.call(module.exports, module.exports, require, module, filename, module.path);
     } catch (error) {
       delete this.required[filename];
       throw error;

@@ -1,6 +1,7 @@
 /**
  * Replaces the native functions beneath `node:fs`. Node's own code then provides the callback, promise, synchronous and
  * stream forms on the simulated disk. An asynchronous call takes effect when it completes, so a crash can prevent it.
+ * A kill can also fall before each step of a synchronous call.
  */
 
 import fs, { statSync, writeSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { FIRST_DESCRIPTOR, FileSystem, type Path, textOf } from '../files/file-s
 import { CHANGES, READS, type SystemCall } from '../files/system-calls.ts';
 import { opensForWriting } from '../guards/guarded-apis.ts';
 import { type AnyFunction, replaceProperty } from '../guards/guards.ts';
+import { ProcessExited } from '../guards/process-object.ts';
 import type { Incarnation } from '../processes/incarnation.ts';
 import type { SimThread } from './sim-thread.ts';
 import type { Call, Patch } from './stand-in.ts';
@@ -106,7 +108,7 @@ function dispatch(call: Call, name: string, args: unknown[]): unknown {
     thread.complete(thread.process?.disk.delay() ?? 1, 'file', () => {
       let result: unknown;
       try {
-        result = name === 'openFileHandle' ? openHandle(thread, plain) : perform(call, name, plain, false);
+        result = name === 'openFileHandle' ? openHandle(call, plain) : perform(call, name, plain, false);
       } catch (error) {
         return void callback(error);
       }
@@ -121,8 +123,9 @@ function dispatch(call: Call, name: string, args: unknown[]): unknown {
   );
 }
 
-function openHandle(thread: SimThread, args: unknown[]): object {
-  const fd = closeWithThread(thread, binding.open(...args) as number);
+function openHandle(call: Call, args: unknown[]): object {
+  const opened = opensForWriting(args) ? perform(call, 'open', args, false) : binding.open(...args);
+  const fd = closeWithThread(call.thread, opened as number);
   return {
     fd,
     getAsyncId: () => 0,
@@ -156,7 +159,17 @@ function perform({ node, thread, original }: Call, name: string, args: unknown[]
   }
   const files = systems.get(process) ?? new FileSystem(process);
   systems.set(process, files);
-  return node.unguarded(() => onDisk(files, name, args, simulated, isRead ? original : undefined));
+  let interrupt: (() => void) | undefined;
+  files.isInterrupted = () => isSync && (interrupt = node.environment.drawInterruption(process.name)) !== undefined;
+  try {
+    return node.unguarded(() => onDisk(files, name, args, simulated, isRead ? original : undefined));
+  } catch (error) {
+    if (interrupt === undefined) throw error;
+    const text = `interrupted in fs.${name.replace(/Utf8|Buffers?|String|Sync/, '')}Sync`;
+    node.environment.world.tracer?.tell(text);
+    interrupt();
+    throw new ProcessExited(`The process was ${text}.`);
+  }
 }
 
 /** @param readReal Serves the call if its path leads to a real file. */

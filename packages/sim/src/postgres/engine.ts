@@ -17,6 +17,8 @@ const SETTINGS = [
 ];
 /** Shortly before the clocks of a run start. */
 const SCHEMA_TIME = Date.UTC(2023, 11, 31, 23, 59);
+/** `pg_dump` encloses its output in two commands for psql, which are not SQL. */
+const RESTRICTED = /^\\restrict (\w+)$(.*?)^\\unrestrict \1$/gms;
 /** In PGlite's file system, which is in memory. */
 const REPLY_FILE = '/reply';
 /** PostgreSQL opens the random device again for each value, and none is longer than this. */
@@ -54,7 +56,7 @@ export class Engine {
     if (engine.query('SELECT extract(epoch FROM now())::bigint * 1000')[0] !== String(SCHEMA_TIME)) throw wrongPGlite();
     engine.interceptFiles();
     engine.query(`${CATALOG} SELECT setseed(0)`);
-    const error = errorOf(engine.execute([message('Q', `${schema}\n; COMMIT; RESET ALL`)]));
+    const error = errorOf(engine.execute([message('Q', `${schema.replace(RESTRICTED, '$2')}\n; COMMIT; RESET ALL`)]));
     if (error !== undefined)
       throw simError('TROUPE_SIM_DEFINITION', `Cannot create the schema of simulatedPostgres: ${error.text}.`);
     engine.restore = checkpoint(engine.runtime);

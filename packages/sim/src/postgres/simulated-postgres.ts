@@ -14,7 +14,7 @@ import { Server } from './server.ts';
 /** Keep-alive ends the transaction of a client that has lost power, which would hold up all others. */
 const SOCKET_OPTIONS = { allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: 2_000 };
 const CAVEAT =
-  'Database concurrency was only partly explored: transactions overlap only until their first write, and every commit is durable. NOWAIT, SKIP LOCKED and timeouts never meet a locked row.';
+  'Database concurrency was only partly explored. These cannot be found: races within one statement or after the first write of a transaction, write skew under REPEATABLE READ, serialization failures, row deadlocks, lost commits, and NOWAIT, SKIP LOCKED or timeouts on a locked row.';
 
 /** Options of `simulatedPostgres`. */
 export interface SimulatedPostgresOptions {

@@ -30,6 +30,8 @@ export interface Environment {
   /** The processes of `simulatedPostgres`. Their answers to the scenario do not show that the application works. */
   readonly databases: Set<string>;
   readonly defaults: DefaultsRelease | undefined;
+  /** Called before a synchronous change of a file. Returns the fault that ends the process there, if there is one. */
+  readonly drawInterruption: (process: string) => (() => void) | undefined;
   /** Whether the fault-free phase has begun. */
   isHealed: boolean;
 }

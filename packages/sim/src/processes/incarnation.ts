@@ -16,6 +16,7 @@ import type { Occasion } from '../choices/chooser.ts';
 import { demand } from '../definition.ts';
 import { countIn, errorText } from '../evidence.ts';
 import { processContext } from '../guards/process-context.ts';
+import { hasOwnProcess } from '../guards/process-object.ts';
 import { ProcessModules } from '../modules/thread-modules.ts';
 import type { Handle } from '../node/sim-thread.ts';
 import { InternalAct } from '../world/acts.ts';
@@ -30,6 +31,7 @@ const KILL_TICKS = 10_000;
 const GRACE_TICKS = 1_000;
 /** The signals that do not end a Node.js process. */
 const HARMLESS_SIGNAL = /^SIG(CHLD|CONT|PIPE|URG|USR1|WINCH)$/;
+const EXIT_CODES: Partial<Record<ProcessExit['reason'], number>> = { completed: 0, failed: 1 };
 const RANDOM_STEPS = 2 ** 30;
 
 const context = processContext as AsyncLocalStorage<Incarnation>;
@@ -69,6 +71,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   readonly environment: Environment;
   private readonly drainedOnSigterm = new Set<System>();
   private isStopping = false;
+  private isExiting = false;
   /** The number of `createSystem` calls in progress. */
   private creating = 0;
   /** Why the last system stopped, unless another has started since. */
@@ -222,7 +225,9 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     return () => this.after(0, resume);
   }
 
-  exit(reason: ProcessExit['reason'], error?: unknown): void {
+  /** @param code The argument of the 'exit' listeners. They do not run if a signal ends the process. */
+  exit(reason: ProcessExit['reason'], error?: unknown, code: number | undefined = EXIT_CODES[reason]): void {
+    if (code !== undefined) this.emitExit(code);
     if (!this.main.isAlive) return;
     this.exitedInOwnEvent = runningIncarnation(this.environment.loop) === this;
     this.hasLostPower = reason === 'power-loss';
@@ -241,7 +246,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
       const supervision = [...this.systems.values()].find(({ main }) => main.cluster === host.cluster);
       supervision?.crash(host.index, `its thread called process.exit with code ${code}`);
     } else if (code === 0) this.exit('completed');
-    else this.exit('failed', error);
+    else this.exit('failed', error, code);
   }
 
   /** Ends all threads without reporting an exit. */
@@ -341,6 +346,17 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   }
 
   // --- exiting
+
+  private emitExit(code: number): void {
+    if (this.isExiting || !this.main.isAlive) return;
+    this.isExiting = true;
+    try {
+      // signal-exit wraps `process.emit` instead of listening.
+      context.run(this, () => (hasOwnProcess() ? process.emit('exit', code) : this.events.emit('exit', code)));
+    } catch (error) {
+      this.exit('failed', error);
+    }
+  }
 
   /** Mirrors `drainOnSigterm` in @troupe/threads. */
   private onSigterm(): void {

@@ -119,6 +119,7 @@ class ProcessRun {
       evidence: noEvidence(),
       databases: new Set(),
       defaults: simulation.defaults,
+      drawInterruption: (process) => this.faults.drawInterruption(process),
       isHealed: false,
     };
     this.environment = environment;

@@ -16,6 +16,8 @@ import type { SimProcess } from './sim-process.ts';
 
 /** The minimum time between two faults, in ticks. */
 const GAP_MIN = 50;
+/** The odds against an interruption of the first file change. They grow, so a process that writes often makes progress. */
+const INTERRUPTION_ODDS = 10;
 
 type Downtime = 'kill' | 'power loss' | 'stop' | 'upgrade';
 type NetworkFault = 'partition' | 'cut off' | 'slow link' | 'broker';
@@ -23,6 +25,8 @@ type Fault = Downtime | NetworkFault | 'outage' | 'pause' | 'thread crash' | 'cl
 type Upgrades = Readonly<Record<string, SimProcess['main'] | undefined>>;
 
 const COUNTED_BY_BROKER: ReadonlySet<Fault> = new Set(['partition', 'cut off', 'slow link']);
+
+const isRunning = ({ status }: SimProcess): boolean => status === 'up' || status === 'starting';
 
 export class RandomFaults {
   /** How often each kind of fault occurred. */
@@ -37,6 +41,7 @@ export class RandomFaults {
   private readonly versions = new Map<SimProcess, SimProcess['main']>();
   /** One function per active fault, which ends that fault. */
   private readonly active = new Set<() => void>();
+  private readonly interruptionOdds = new Map<string, number>();
 
   constructor(environment: Environment, processes: readonly SimProcess[], limits: FaultLimits, upgrades: Upgrades) {
     this.environment = environment;
@@ -78,6 +83,22 @@ export class RandomFaults {
     for (const end of [...this.active]) end();
   }
 
+  /** Decides whether a kill or a power loss falls inside the running event. A schedule without this choice has none. */
+  drawInterruption(name: string): (() => void) | undefined {
+    const kinds = this.kinds.filter((kind) => kind === 'kill' || kind === 'power loss');
+    const process = this.processes.find((it) => it.name === name) as SimProcess;
+    const othersDown = this.processes.filter((it) => it !== process && !isRunning(it)).length;
+    if (this.environment.isHealed || kinds.length === 0 || othersDown >= this.downMax) return undefined;
+    const odds = this.interruptionOdds.get(name) ?? INTERRUPTION_ODDS;
+    this.interruptionOdds.set(name, odds + 1);
+    const kind = kinds[this.world.choose('fault in a file call', odds * kinds.length) - 1];
+    if (kind === undefined) return undefined;
+    return () => {
+      this.counts[kind] = (this.counts[kind] ?? 0) + 1;
+      this.takeDown(kind, process);
+    };
+  }
+
   private next(): void {
     const gap = GAP_MIN + this.world.choose(`${DELAY}fault`, Math.max(1, this.limits.processes.gapMax - GAP_MIN + 1));
     const draw = (): void => {
@@ -92,7 +113,7 @@ export class RandomFaults {
   private draw(kind: Fault): void {
     const { processes, world, limits } = this;
     const { broker, partitions } = this.environment;
-    const running = processes.filter(({ status }) => status === 'up' || status === 'starting');
+    const running = processes.filter(isRunning);
     switch (kind) {
       case 'broker':
         return broker.injectFault(limits.processes.lengthMax + 1);

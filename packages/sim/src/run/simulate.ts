@@ -151,25 +151,27 @@ function aborted(signal: AbortSignal | undefined): Promise<undefined> {
 }
 
 /**
- * Replays a schedule in a monitored worker thread, and returns the outcome and the trace.
+ * Replays a schedule or a seed in a monitored worker thread, and returns the outcome and the trace.
  *
  * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid.
  * @throws TROUPE_SIM_SCHEDULE if the schedule belongs to another simulation.
  */
 export async function replayInSandbox(
   options: SandboxOptions,
-  schedule: Schedule,
+  schedule: Schedule | number,
 ): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[] }> {
   await using sandbox = new Sandbox(options, true);
   const about = await sandbox.call((worker) => worker.about());
   if ('failure' in about) throw loadFailure(about.failure);
-  if (about.name !== schedule.simulation)
+  if (typeof schedule !== 'number' && about.name !== schedule.simulation)
     throw simError(
       'TROUPE_SIM_SCHEDULE',
       `Cannot replay the schedule in simulation ${about.name}: it was recorded for ${schedule.simulation}.`,
     );
   try {
-    const replayed = await sandbox.call((worker) => worker.replay(schedule.spans));
+    const replayed = await sandbox.call((worker) =>
+      worker.replay(typeof schedule === 'number' ? schedule : schedule.spans),
+    );
     rethrowDefinitionError(replayed.outcome.violation);
     return replayed;
   } catch (error) {

@@ -75,7 +75,10 @@ export interface SimulationWorker {
   /** Shrinks the failure of a seed. Returns `unlike` if the failure does not reproduce. */
   shrink(seed: number, onProgress: OnShrink): Promise<ShrunkRun | { readonly unlike: Violation }>;
   explore(options: ExploreBounds, onProgress: ExploreWatch['onProgress']): Promise<Explored>;
-  replay(spans: readonly Span[]): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[] }>;
+  /** Traces the run of a schedule or a seed. */
+  replay(
+    run: readonly Span[] | number,
+  ): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[] }>;
 }
 
 const { loader, argument, strategy, pulse: memory, isCareful } = workerData as WorkerSetup;
@@ -102,9 +105,10 @@ async function runnable(): Promise<Runnable> {
   };
 }
 
-async function replay(spans: readonly Span[]) {
+async function replay(run: readonly Span[] | number) {
+  const chooser = typeof run === 'number' ? chooserOf(run, strategy) : new ReplayingChooser(run);
   const tracer = new Tracer();
-  const outcome = await (await runnable()).run(new ReplayingChooser(spans), tracer);
+  const outcome = await (await runnable()).run(chooser, tracer);
   await flushLogs();
   return { outcome, trace: tracer.events };
 }

@@ -73,6 +73,8 @@ function print(value: unknown, depth: number, room: number): string {
   if (ArrayBuffer.isView(value)) return `${value.constructor.name}(${value.byteLength})`;
   const record = value as Readonly<Record<string, unknown>>;
   const { kind, layer, message } = record;
+  const call = depth === 0 ? callText(record, room) : undefined;
+  if (call !== undefined) return call;
   // Skip the wrapper that composed cores add, because readers look for the inner message.
   if (typeof message === 'object' && isWrapper(record))
     return `${print(message, depth, room)}${typeof layer === 'number' ? ` of layer ${layer}` : ''}`;
@@ -83,6 +85,20 @@ function print(value: unknown, depth: number, room: number): string {
   if (kind !== undefined && typeof kind !== 'string') names.unshift('kind');
   const head = typeof kind === 'string' ? `${kind} ` : '';
   return head + enclose('{', names, '}', room - head.length, (name, left) => `${name}: ${inner(record[name], left)}`);
+}
+
+/** Formats the requests and messages of `troupe/compose` by their handlers and values, without the sequence numbers. */
+function callText(record: Readonly<Record<string, unknown>>, room: number): string | undefined {
+  const { kind, handler, payload, calls, answers, part, message } = record;
+  const show = (value: unknown, left: number): string => print(value, 0, left);
+  const named = (name: string, value: unknown): string =>
+    value === undefined ? name : `${name} ${print(value, 1, room)}`;
+  if (kind === undefined && typeof handler === 'string' && 'payload' in record) return named(handler, payload);
+  if (kind === 'part' && typeof part === 'string' && message !== undefined) return `${part}.${show(message, room)}`;
+  if (!('incarnation' in record)) return undefined;
+  if (kind === 'calls' && Array.isArray(calls)) return enclose('', calls, '', room, show);
+  if (kind !== 'answers' || !Array.isArray(answers)) return undefined;
+  return enclose('', answers, '', room, (answer) => named('answer', answer?.reply?.error ?? answer?.reply?.value));
 }
 
 /** Returns whether the object holds only a message and, optionally, the `layer` or `side` it is for. */
