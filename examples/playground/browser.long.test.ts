@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { type Browser, chromium, type Page } from 'playwright-core';
+import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { type ServerProcess, startProcess } from '../chat/server-process.ts';
 import { MARKUP } from './playground.ts';
@@ -27,6 +27,13 @@ describe.skipIf(executablePath === undefined)(
       page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: view }).click();
     const details = () => page.getByRole('complementary', { name: 'Details' });
     const expectDetails = (text: string) => expect.poll(() => details().textContent(), POLL).toContain(text);
+
+    const memberOf = (group: Locator, id: string) => group.getByRole('listitem', { name: `${id},` });
+    const isolate = async (member: Locator) => {
+      await member.getByRole('button', { name: 'Isolate' }).click();
+      await member.getByRole('button', { name: 'Confirm' }).click();
+      await member.getByText('isolated').waitFor();
+    };
 
     beforeAll(async () => {
       await Promise.all([
@@ -120,6 +127,36 @@ describe.skipIf(executablePath === undefined)(
       await expectDetails('paused');
       await details().getByRole('button', { name: 'Resume' }).click();
       await details().getByRole('button', { name: 'Pause' }).waitFor();
+    });
+
+    it('isolates a member of the register, which misses writes until it is healed', async () => {
+      await open('Consensus');
+      const group = page.getByRole('region', { name: 'Abd special-offer' });
+      const timeAt = async (id: string): Promise<number> =>
+        JSON.parse(await memberOf(group, id).locator('pre').innerText()).entry.time;
+      await isolate(memberOf(group, 'n3'));
+      const stale = await timeAt('n3');
+      await expect.poll(() => timeAt('n1'), POLL).toBeGreaterThan(stale + 2);
+      expect(await timeAt('n3')).toBe(stale);
+      await group.getByRole('button', { name: 'Heal' }).click();
+      await expect.poll(() => timeAt('n3'), POLL).toBeGreaterThan(stale + 2);
+    });
+
+    it("isolates Raft's leader, which is replaced and catches up when it is healed", async () => {
+      await open('Consensus');
+      const group = page.getByRole('region', { name: 'Raft prices' });
+      const leader = async () =>
+        (await group.locator('.aside', { hasText: 'leads' }).innerText()).split(' ')[0] as string;
+      const committedAt = async (id: string) =>
+        Number.parseInt((await memberOf(group, id).locator('dd').last().innerText()).replaceAll(',', ''), 10);
+      const former = await leader();
+      await isolate(memberOf(group, former));
+      await expect.poll(leader, POLL).not.toBe(former);
+      await memberOf(group, former).getByText('behind').waitFor();
+      let stale = 0;
+      await expect.poll(async () => (stale = await committedAt(former)), POLL).toBeGreaterThan(0);
+      await group.getByRole('button', { name: 'Heal' }).click();
+      await expect.poll(() => committedAt(former), POLL).toBeGreaterThan(stale);
     });
 
     it('kills the leader, and shows a new one', async () => {

@@ -1,4 +1,4 @@
-/** A system to watch in the inspector: Raft, PBFT, the DHT, locks, entities, a saga, a workflow and a queue. */
+/** A system to watch in the inspector: Raft, ABD, PBFT, the DHT, locks, entities, a saga, a workflow and a queue. */
 import { once } from 'node:events';
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +39,7 @@ async function run(serves: boolean): Promise<void> {
     await startPlayground(system, directory.path, load.signal);
     const inspector = await inspect(system, { state: true, actions: true });
     console.log(`Listening on ${inspector}`);
-    if (serves) console.log('Open "Consensus" and kill a leader. Press Ctrl+C to stop.');
+    if (serves) console.log('Open "Consensus" and kill or isolate a leader. Press Ctrl+C to stop.');
     await (interrupted || check(inspector));
     if (!serves) console.log('To explore it yourself, run this again with --serve.');
   } finally {

@@ -8,6 +8,7 @@ import * as lock from 'troupe/lock';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
+import { Abd } from '../protocols/abd.ts';
 import { Cart, Emails, Ledger, Order, Packer, Prices, Refund, Warehouse } from './definitions.ts';
 
 export const NODES = ['n1', 'n2', 'n3', 'n4'];
@@ -30,6 +31,7 @@ export async function startPlayground(system: System, directory: string, signal:
   const three = NODES.slice(0, 3);
   const keys = pbft.generateKeys({ nodes: NODES });
   const prices = await raft.start(system, { machine: Prices, nodes: three, ...on('prices') });
+  const register = await Abd.start(system, { nodes: three, ...on('special-offer') });
   const ledger = await pbft.start(system, { machine: Ledger, nodes: NODES, keys, ...on('ledger') });
   const sessions = await dht.start(system, { nodes: three, ...on('sessions') });
   const locks = await lock.start(system, { nodes: NODES.slice(1), ...on('locks') });
@@ -56,6 +58,7 @@ export async function startPlayground(system: System, directory: string, signal:
   };
   const signed = new pbft.KeyValueStore(ledger);
   void every(100, (turn) => prices.propose({ kind: 'put', key: pick(ITEMS, turn), value: turn }));
+  void every(500, (turn) => register.ask.write(pick(ITEMS, turn), { member: pick(three, turn), timeout: 500 }));
   void every(400, (turn) => signed.put(pick(CUSTOMERS, turn), turn));
   void every(100, (turn) => sessions.put(`session-${turn % 1_000}`, turn));
   void every(100, (turn) => warehouse.tell.order(turn % 150 === 10 ? 'piano' : pick(ITEMS, turn)));

@@ -1,9 +1,11 @@
 /** Names for the other packages of Troupe. They may change in any release. */
 
+export { STATUS_POLL } from './causal/core-label.ts';
 export { Queue } from './collections/queue.ts';
 export { onAbort } from './compute/abort-listeners.ts';
 export type { HeldPeers } from './core/cluster-peers.ts';
 export type { Companion } from './core/companion.ts';
+export { peerLinksOf } from './core/core-members.ts';
 export { CoreProblems } from './core/core-problems.ts';
 export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
 export { behaviourIn, checkDefaults, Defaults, warningOnce } from './defaults/defaults.ts';

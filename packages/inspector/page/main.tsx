@@ -30,7 +30,7 @@ const SECTIONS: Readonly<Record<string, readonly Entry[]>> = {
     ['record', 'Record', 'A few seconds of messages as a space-time diagram.', RecordView],
   ],
   Protocols: [
-    ['consensus', 'Consensus', 'The members of each Raft, Paxos and PBFT group.', ConsensusView],
+    ['consensus', 'Consensus', 'The members of Raft, Paxos, PBFT and your own protocols.', ConsensusView],
     ['dht', 'Hash table', 'Which member of the DHT owns which part of the ring.', RingView],
     ['locks', 'Locks', 'Held locks, and the clients that wait for them.', LocksView],
   ],

@@ -19,7 +19,7 @@ const TONES = {
   lead: 'leader primary',
   busy: 'running awaiting waiting compensating joining leaving',
   warn: 'degraded candidate pre-candidate view-change state-transfer paused restarting parked reconnecting not-answering no-leader',
-  bad: 'failed down not-ready rejected terminated unreachable',
+  bad: 'failed down not-ready rejected terminated unreachable isolated',
 };
 
 export const toneOf = (status: string): string =>

@@ -120,7 +120,7 @@ export interface DeadLetters {
   readonly rows: readonly (WithValues & { at: number; message: string; reason: string; sender: string | null })[];
 }
 
-/** A member of a Raft, Paxos or PBFT group. One that did not answer has the role `unreachable` and no numbers. */
+/** A member of a group. One that did not answer has the role `unreachable` and no numbers. */
 export interface Member {
   readonly id: string;
   readonly role: string;
@@ -131,9 +131,18 @@ export interface Member {
   readonly last?: number;
   readonly committed?: number;
   readonly problem?: string | undefined;
+  /** Absent if the member's process did not answer, or has not opted in. */
+  readonly detail?: MemberDetail | undefined;
+}
+
+/** The part of a member that only its own process reports. */
+export interface MemberDetail extends WithValues {
+  readonly isIsolated: boolean;
 }
 
 export interface Group extends Service {
+  /** `raft`, `paxos`, `pbft`, or `service` for a user's protocol. Release 0.4 does not send it. */
+  readonly protocol?: string;
   readonly members: readonly Member[];
   readonly error?: string;
 }

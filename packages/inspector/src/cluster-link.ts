@@ -35,6 +35,7 @@ type GatewayRef = RefOf<typeof InspectorGateway>;
 export class ClusterLink {
   readonly #system: System;
   readonly #gateways = new Map<string, GatewayRef>();
+  #own: GatewayRef | undefined;
 
   constructor(system: System) {
     this.#system = system;
@@ -52,6 +53,7 @@ export class ClusterLink {
     await cluster.allow(InspectorGateway, 'troupe.inspector.Gateway');
     const options = { node: kernel.name, offer: KEY, restart: 'temporary' } as const;
     const gateway = await this.#system.spawn(InspectorGateway, undefined, options);
+    this.#own = gateway;
     sources.set(gateway, source);
     cleanup.defer(() => (kernel.nodes.isClosed ? undefined : gateway[Symbol.asyncDispose]()));
     cleanup.use(
@@ -59,6 +61,7 @@ export class ClusterLink {
         this.#gateways.clear();
         for (const ref of refs) this.#gateways.set(cluster.processOf(ref), ref as GatewayRef);
         this.#gateways.delete(cluster.process);
+        void source.healUnless([undefined, ...refs]);
       }),
     );
   }
@@ -66,7 +69,9 @@ export class ClusterLink {
   async ask<T>(process: string, request: Request, timeout: number): Promise<T> {
     const gateway = this.#gateways.get(process);
     if (gateway === undefined) throw new RequestError(404, `No process named '${process}' has opted in.`);
-    const reply = gateway.ask.request(request, { timeout: 2 * timeout });
+    const reply = gateway.ask.request(request.isAction ? { ...request, from: this.#own } : request, {
+      timeout: 2 * timeout,
+    });
     return fromReply<T>(await within(this.#system.kernel, timeout, `Process ${process}`, reply));
   }
 }

@@ -85,6 +85,8 @@ class Copier {
     if (prototype !== null && prototype !== Object.prototype) return this.#text(`[${prototype.constructor?.name}]`);
     // A JSON Web Key has its secret in `d` or `k`.
     if ('kty' in value && ('d' in value || 'k' in value)) return REDACTED;
+    // A core that is stacked on PBFT holds its identities.
+    if ('signing' in value && 'agreement' in value) return REDACTED;
     const { keys, size } = firstKeys(value, this.#entries + 1);
     const entries = keys.flatMap((key): [string, unknown][] => {
       const property = Object.getOwnPropertyDescriptor(value, key);

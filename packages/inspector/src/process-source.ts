@@ -1,6 +1,6 @@
 /** Answers the inspector's requests about one process, on its main node, and applies that process's `AccessOptions`. */
 
-import type { RunningService, System } from '@troupe/actors';
+import { isRef, type System } from '@troupe/actors';
 import { clientHost, findMembers } from '@troupe/service-kit';
 import { Aliases } from './aliases.ts';
 import {
@@ -20,11 +20,13 @@ import {
   type QueuedMessage,
   type RunList,
   type ScheduleRow,
+  type Service,
   type Shown,
   type WithValues,
 } from './answers.ts';
 import { describeFailure, type Reply, RequestError, toReply } from './errors.ts';
 import { OFFSET_MAX, SORTS } from './node/actors.ts';
+import { DEFINED } from './node/members.ts';
 import { NodeLink } from './node/node-link.ts';
 import { CONSENSUS } from './node/protocols.ts';
 import type { AccessOptions, RedactSubject } from './options.ts';
@@ -38,23 +40,28 @@ export interface Request {
   readonly name: string;
   readonly params: Params;
   readonly isAction: boolean;
+  /** The gateway of the inspector in another process that asks for an action. */
+  readonly from?: object | undefined;
 }
 
-type Route = (params: Params) => unknown;
+type Route = (params: Params, from?: object) => unknown;
 
 const GROUPS_MAX = 12;
 
 const SERVICE_ACTIONS = ['transfer', 'requeue', 'discard', 'cancel-message', 'pause', 'resume', 'purge', 'unschedule'];
 
+const memberKey = ({ protocol, name, id }: Params): string => JSON.stringify([protocol, name, id]);
 const runKind = (params: Params): 'saga' | 'workflow' => oneOf(params, 'kind', ['saga', 'workflow']);
 
-export class ProcessSource implements Disposable {
+export class ProcessSource implements AsyncDisposable {
   readonly #system: System;
   readonly #access: AccessOptions;
   readonly #overview: OverviewReader;
   readonly #aliases = new Aliases();
   /** Equal queries share one answer while it is being computed, so that further pages add little cost. */
   readonly #inFlight = new Map<string, Promise<Reply>>();
+  /** The isolated members, each with the inspector whose end heals it. */
+  readonly #isolations = new Map<string, Pick<Request, 'params' | 'from'>>();
 
   readonly #queries: Readonly<Record<string, Route>> = {
     overview: () => this.#overview.read(),
@@ -63,6 +70,7 @@ export class ProcessSource implements Disposable {
     actor: (params) => this.#actor(params),
     'dead-letters': (params) => this.#deadLetters(params),
     groups: (params) => this.#groups(params),
+    member: async (params) => this.#redacted('actor', await this.#askMember('member', params)),
     ring: (params) => this.#askService('ring', params),
     locks: (params) => this.#askService('locks', params),
     entities: async (params) => {
@@ -93,6 +101,12 @@ export class ProcessSource implements Disposable {
 
   readonly #actions: Readonly<Record<string, Route>> = {
     kill: (params) => this.#system.kill(required(params, 'node')),
+    isolate: (params, from) => {
+      // A request that times out may still take effect, so it is recorded first.
+      this.#isolations.set(memberKey(params), { params, from });
+      return this.#askMember('isolate', params);
+    },
+    heal: (params) => this.#heal(params),
     retry: (params) => this.#askService(`${runKind(params)} retry`, params),
     cancel: (params) => this.#askService(`${runKind(params)} cancel`, params),
     ...Object.fromEntries(SERVICE_ACTIONS.map((name) => [name, (params: Params) => this.#askService(name, params)])),
@@ -105,11 +119,11 @@ export class ProcessSource implements Disposable {
   }
 
   /** Never rejects. */
-  answer({ name, params: given, isAction }: Request): Promise<Reply> {
+  answer({ name, params: given, isAction, from }: Request): Promise<Reply> {
     // The nodes copy state only if this parameter is set, so the caller must not control it.
     const params = { ...given, state: this.#access.state === true ? 'shown' : undefined };
     const clean = (_key: string, value: unknown): unknown => (typeof value === 'string' ? cleanText(value) : value);
-    if (isAction) return toReply(() => this.#act(name, params), clean);
+    if (isAction) return toReply(() => this.#act(name, params, from), clean);
     const key = JSON.stringify([name, params]);
     const reply =
       this.#inFlight.get(key) ??
@@ -118,11 +132,38 @@ export class ProcessSource implements Disposable {
     return reply;
   }
 
-  [Symbol.dispose](): void {
-    this.#overview[Symbol.dispose]();
+  /** Ends the isolations of the inspectors that are not in `open`. There, `undefined` is the one in this process. */
+  async healUnless(open: readonly unknown[]): Promise<void> {
+    const orphaned = [...this.#isolations.values()].filter(({ from }) => !open.includes(from));
+    // A member that has stopped needs no healing.
+    await Promise.allSettled(orphaned.map(({ params }) => this.#heal(params)));
   }
 
-  #act(action: string, params: Params): unknown {
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#overview[Symbol.dispose]();
+    if (!this.#system.kernel.nodes.isClosed) await this.healUnless([]);
+  }
+
+  async #heal(params: Params): Promise<void> {
+    await this.#askMember('heal', params);
+    this.#isolations.delete(memberKey(params));
+  }
+
+  /** The parameters `protocol` and `name` identify a group, and `id` one of its members in this process. */
+  async #askMember<T>(route: string, params: Params): Promise<T> {
+    const host = clientHost(this.#system);
+    const [protocol, group, id] = [
+      oneOf(params, 'protocol', [...CONSENSUS, DEFINED]),
+      required(params, 'name'),
+      required(params, 'id'),
+    ];
+    const ref = (await findMembers(host, { protocol, group })).get(id as never);
+    if (!isRef(ref) || host.isRemote(ref))
+      throw new RequestError(404, `This process has no member ${id} of '${group}'.`);
+    return await this.#ask<T>(ref.node, route, { ...params, id: String(ref.id || ref.cell?.serial) });
+  }
+
+  #act(action: string, params: Params, from: object | undefined): unknown {
     if (this.#access.actions !== true) throw readOnly();
     const act = route(this.#actions, action);
     const { node, kind, name, type, status, id, to } = params;
@@ -130,7 +171,7 @@ export class ProcessSource implements Disposable {
       { action, target: { node, kind, name, type, status, id, to } },
       'the inspector runs an action',
     );
-    return act(params);
+    return act(params, from);
   }
 
   #ask<T>(node: string, name: string, params: Params): Promise<T> {
@@ -202,27 +243,35 @@ export class ProcessSource implements Disposable {
 
   async #groups(params: Params): Promise<Groups> {
     const { search = '' } = params;
-    const services = (await this.#system.services({ timeout: 500 })).filter(
-      ({ kind, name }) => CONSENSUS.includes(kind as never) && `${kind} ${name}`.includes(search),
-    );
+    const running = await this.#system.services({ timeout: 500 });
+    const nodes = [...new Set(running.map(({ node }) => node))];
+    const defined = (
+      await Promise.all(nodes.map((node) => this.#ask<Service[]>(node, 'defined', {}).catch(() => [])))
+    ).flat();
+    const services = running.flatMap(({ kind, name, node }) => {
+      const isDefined = defined.some((service) => service.kind === kind && service.name === name);
+      const isShown = (isDefined || CONSENSUS.includes(kind as never)) && `${kind} ${name}`.includes(search);
+      return isShown ? { kind, name, node, protocol: isDefined ? DEFINED : kind } : [];
+    });
     const groups = await Promise.all(services.slice(0, GROUPS_MAX).map((service) => this.#group(service)));
     return { groups, total: services.length };
   }
 
-  async #group({ kind, name, node }: RunningService): Promise<Group> {
+  async #group(service: Service & { readonly protocol: string }): Promise<Group> {
+    const { kind, name, node, protocol } = service;
     const { cluster } = this.#system;
     try {
       const [members, refs] = await Promise.all([
         this.#ask<Member[]>(node, 'members', { kind, name }),
-        findMembers(clientHost(this.#system), { protocol: kind, group: name }),
+        findMembers(clientHost(this.#system), { protocol, group: name }),
       ]);
       const located = members.map((member) => {
         const ref = refs.get(member.id as never);
         return { ...member, node: ref?.node.split('/').at(-1), process: ref && cluster?.processOf(ref) };
       });
-      return { kind, name, node, members: located.sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })) };
+      return { ...service, members: located.sort((a, b) => a.id.localeCompare(b.id, 'en', { numeric: true })) };
     } catch (error) {
-      return { kind, name, node, members: [], error: describeFailure(error)[1] };
+      return { ...service, members: [], error: describeFailure(error)[1] };
     }
   }
 

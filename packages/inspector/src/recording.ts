@@ -1,6 +1,7 @@
 /** Captures a few seconds of a system's trace, and draws it as a space-time diagram. */
 
 import type { System, SystemTrace, TracedActor, TraceEvent } from '@troupe/actors';
+import { STATUS_POLL } from '@troupe/actors/internal';
 import type { Params } from './answers.ts';
 import { integer } from './params.ts';
 
@@ -26,7 +27,7 @@ export async function recordTrace(system: System, params: Params): Promise<Captu
   const trace = system.trace();
   const matches = (actor: TracedActor | undefined): boolean =>
     actor !== undefined && `${actor.type} ${actor.name ?? ''}`.toLowerCase().includes(search);
-  const recent = trace.events.filter(({ at }) => at >= since);
+  const recent = withoutPolls(trace.events).filter(({ at }) => at >= since);
   // A reply names neither actor on its receiving node, so the events of a message are selected together.
   const ids = new Set(
     recent.flatMap(({ actor, message }) => (message && (matches(actor) || matches(message.target)) ? message.id : [])),
@@ -36,6 +37,18 @@ export async function recordTrace(system: System, params: Params): Promise<Captu
   const events = recent.filter(isSelected);
   const lives = trace.lives.map((life) => ({ ...life, dropped: 0 }));
   return { lives, events: events.slice(-EVENTS_MAX), omitted: Math.max(0, events.length - EVENTS_MAX) };
+}
+
+/** Removes the status requests to members, and the replies that their handlers send. */
+function withoutPolls(events: readonly TraceEvent[]): TraceEvent[] {
+  const polled = new Set<string>();
+  const ids = new Set<string | undefined>();
+  for (const { kind, node, label, message } of events) {
+    if (label === STATUS_POLL) polled.add(node);
+    else if (kind !== 'send') polled.delete(node);
+    if (message !== undefined && polled.has(node) && message.frame !== 'tell') ids.add(message.id);
+  }
+  return events.filter(({ message }) => !ids.has(message?.id));
 }
 
 /** Returns a self-contained HTML page. */

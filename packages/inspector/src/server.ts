@@ -6,7 +6,7 @@
 import { hash, randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { System } from '@troupe/actors';
-import type { Overview, Params, ProcessOverview, Recording } from './answers.ts';
+import type { Group, Groups, Member, MemberDetail, Overview, Params, ProcessOverview, Recording } from './answers.ts';
 import type { ClusterLink } from './cluster-link.ts';
 import { describeFailure, fromReply, RequestError, toReply } from './errors.ts';
 import { checkRequest, type Guards } from './guards.ts';
@@ -81,6 +81,7 @@ export class InspectorServer {
     this.#inFlight++;
     const answer = (): Promise<unknown> => {
       if (name === 'overview' && !isAction) return this.#overview();
+      if (name === 'groups' && !isAction) return this.#groups(process, params);
       if (name === 'record' && !isAction) return this.#record(process, params);
       return this.#ask(process, name, params, isAction);
     };
@@ -91,7 +92,11 @@ export class InspectorServer {
     const { source, link } = this.#parts;
     const request = { name, params, isAction };
     if (process === this.#process) return fromReply<T>(await source.answer(request));
-    return await link.ask<T>(process, request, name === 'overview' ? TIMEOUTS.overview : TIMEOUTS.other);
+    return await link.ask<T>(
+      process,
+      request,
+      name === 'overview' || name === 'member' ? TIMEOUTS.overview : TIMEOUTS.other,
+    );
   }
 
   async #overview(): Promise<Overview> {
@@ -108,6 +113,21 @@ export class InspectorServer {
     };
     const processes = await Promise.all([this.#process, ...link.processes].map(read));
     return { cluster: system.cluster?.name ?? null, processes };
+  }
+
+  /** Each member's own process decides whether its state is shown. */
+  async #groups(process: string, params: Params): Promise<Groups> {
+    const { groups, total } = await this.#ask<Groups>(process, 'groups', params);
+    const withDetail = async ({ kind, protocol = kind, name }: Group, member: Member): Promise<Member> => {
+      if (member.role === 'unreachable') return member;
+      const reading = this.#ask<MemberDetail>(member.process ?? process, 'member', { protocol, name, id: member.id });
+      return { ...member, detail: await reading.catch(() => undefined) };
+    };
+    const detailed: Group[] = [];
+    // One group at a time, because a node accepts only a few requests.
+    for (const group of groups)
+      detailed.push({ ...group, members: await Promise.all(group.members.map((member) => withDetail(group, member))) });
+    return { groups: detailed, total };
   }
 
   async #record(process: string, params: Params): Promise<Recording> {

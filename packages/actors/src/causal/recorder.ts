@@ -7,6 +7,7 @@ import type { Postmark } from '../mailbox/held.ts';
 import { FrameType, NO_ACTOR } from '../nodes/wire.ts';
 import type { KernelEvent } from '../observers/events.ts';
 import type { ActorRef } from '../send/ref.ts';
+import { coreLabel, LABEL_MARK } from './core-label.ts';
 import type { NodeClock } from './node-clock.ts';
 import type { Times } from './system-clock.ts';
 import { type RecordedKind, type TraceMemory, Word } from './trace-memory.ts';
@@ -121,11 +122,12 @@ export class Recorder {
   }
 
   /** Records the start of a handler. */
-  began(cell: Cell, kind: number, mark: Postmark | undefined): void {
+  began(cell: Cell, kind: number, mark: Postmark | undefined, payload: unknown): void {
+    const label = cell.type.core === undefined ? '' : coreLabel(payload);
     this.clock.tick();
     const { lamport } = this.clock;
-    if (mark !== undefined && this.joins(begin, kind, mark.node, cell, undefined, lamport, mark.lamport)) return;
-    this.handler(begin, cell, kind, mark);
+    if (mark !== undefined && this.joins(begin, kind, mark.node, cell, label, lamport, mark.lamport)) return;
+    this.handler(begin, cell, kind, mark, label);
   }
 
   /** Records the end of a handler. */
@@ -174,11 +176,12 @@ export class Recorder {
     this.writer.end();
   }
 
-  private handler(code: number, { ref, type }: Cell, kind: number, mark: Postmark | undefined): void {
+  private handler(code: number, { ref, type }: Cell, kind: number, mark: Postmark | undefined, label = ''): void {
     const { writer } = this;
     this.now(code);
     writer.actor(Word.Actor, ref);
-    writer.kind(type.interface, kind & KIND_MASK);
+    if (label === '') writer.kind(type.interface, kind & KIND_MASK);
+    else writer.label(`${type.interface.kinds[kind & KIND_MASK] ?? 'signal'}${LABEL_MARK}${label}`);
     if (mark !== undefined)
       writer.message((kind & ASK) === 0 ? FrameType.Tell : FrameType.Ask, mark.node, mark.lamport);
     writer.end();
@@ -190,7 +193,7 @@ export class Recorder {
     kind: number,
     node: number,
     who: Cell | undefined,
-    whom: Cell | number | undefined,
+    whom: Cell | number | string,
     lamport: number,
     sent: number,
   ): boolean {

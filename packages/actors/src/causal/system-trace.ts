@@ -54,6 +54,8 @@ export interface TraceEvent {
   readonly actor?: TracedActor;
   /** The message kind, the reason, or the operation of a control message. */
   readonly text: string;
+  /** On the `begin` of a protocol's member: the called handlers, or the `kind` of the core's message or request. */
+  readonly label?: string;
   /** The other node involved. */
   readonly peer?: string;
   /** The message that the event is about. */

@@ -6,6 +6,7 @@
 import { isCounter } from '@troupe/clocks';
 import type { Ticks } from '@troupe/protocol';
 import { FrameType } from '../nodes/wire.ts';
+import { LABEL_MARK } from './core-label.ts';
 import type { SystemClock } from './system-clock.ts';
 import type { TracedActor, TracedMessage, TraceEvent } from './system-trace.ts';
 import { HEAD_BYTES, Head, Real, slotBytes, TRACE_KINDS, type TraceMemory, textsOf, Word } from './trace-memory.ts';
@@ -112,13 +113,15 @@ class SlotReader {
     const message = this.message(base, (word(Word.Kind) >>> 8) & 0xff, isHandler ? place >> 1 : place);
     const stamp = this.stamp(real + Real.Times, lamport);
     if (actor === REFUSED || peer === REFUSED || message === REFUSED || stamp === REFUSED) return undefined;
+    const [name = text, label] = isHandler ? text.split(LABEL_MARK) : [];
     return {
       kind,
       node: source.names[source.node] as string,
       life: source.life,
       at: at as number,
       lamport,
-      text,
+      text: name,
+      ...(label === undefined || kind !== 'begin' ? {} : { label }),
       ...(stamp === undefined ? {} : { stamp }),
       ...(actor === undefined ? {} : { actor }),
       ...(peer === undefined ? {} : { peer }),

@@ -15,6 +15,12 @@ import { isRevived } from './core-process.ts';
 import type { IncarnationStep } from './core-step.ts';
 import { type MemoryStorage, memoryStorage } from './core-storage.ts';
 import type { CoreActorState, CoreSettings, GroupShape } from './define-core.ts';
+import type { PeerLinks } from './peer-links.ts';
+
+/** Returns the links of a group member, if it is running its core. */
+export function peerLinksOf({ type, state }: Cell): PeerLinks | undefined {
+  return type.core instanceof CoreMembers ? type.core.of(state as never)?.process?.links : undefined;
+}
 
 export class CoreMembers<S extends GroupShape> implements CoreRunner {
   private readonly core: Core<S>;

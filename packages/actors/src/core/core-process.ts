@@ -63,7 +63,7 @@ export class CoreProcess<S extends CoreShape> {
   /** What the core or its machine threw. It becomes the cause of the asks that are lost. */
   failure: unknown = undefined;
   private readonly lostStorage: (failure: unknown) => void;
-  private readonly links: PeerLinks;
+  readonly links: PeerLinks;
   private readonly commit: GroupCommit<S['Record']>;
   private readonly work: MachineWork<Committed<S>>;
   private readonly waiting: RequestQueue<S['Request']>;
@@ -222,6 +222,7 @@ export class CoreProcess<S extends CoreShape> {
   }
 
   message(from: NodeId, message: S['Message']): void {
+    if (this.links.isCut(from)) return;
     this.received++;
     try {
       this.driver.message(this.now(), from, message);

@@ -5,7 +5,8 @@
  * deadlock. Instead, a member without `startsAlone` stops accepting requests, which cause most of its messages, until
  * the lane has capacity.
  *
- * Messages to a live peer are lost only beyond `LINK_WAITING_MAX` or `LINK_HELD_MAX`. Such losses are counted.
+ * Messages to a live peer are lost only beyond `LINK_WAITING_MAX` or `LINK_HELD_MAX`, or in an isolation. Such losses
+ * are counted.
  */
 
 import type { NodeId } from '@troupe/protocol';
@@ -39,6 +40,8 @@ export class PeerLinks {
   sent = 0;
   /** The number of those that were dropped because the peer was missing or a limit was reached. */
   lost = 0;
+  /** Set by the inspector. The member then drops all messages to and from its peers. */
+  isIsolated = false;
   private readonly ctx: Context;
   private readonly self: NodeId;
   private readonly table: Peers;
@@ -89,8 +92,13 @@ export class PeerLinks {
     this.table.forget(ref);
   }
 
+  isCut(peer: NodeId): boolean {
+    return this.isIsolated && peer !== this.self;
+  }
+
   send(to: NodeId, message: unknown): void {
     this.sent++;
+    if (this.isCut(to)) return void this.lost++;
     const ref = this.table.find(to);
     if (ref === undefined) return this.hold(to, message);
     if (this.held.size > 0) this.release(to);

@@ -28,7 +28,7 @@ function recorded(kernel: Kernel, recorder: HandlerRecorder, handle: Handle): Ha
     // A held message passes through here again without its flag, and a settled ask is not handled.
     if (kind >= HELD || (kind >= ASK && (origin as AskRequest).settled)) return handle(cell, kind, payload, origin);
     const mark = kernel.causality?.markOf(cell, kind >= ASK ? (origin as AskRequest) : undefined);
-    recorder.began(cell, kind, mark);
+    recorder.began(cell, kind, mark, payload);
     handle(cell, kind, payload, origin);
     if ((cell.flags & Flag.Suspended) === 0) recorder.ended(cell, kind, mark);
     else (cell.extra.idle ??= []).push(() => recorder.ended(cell, kind, mark));

@@ -97,7 +97,7 @@ export interface ClockPort {
 
 /** Records handlers and timers in a trace. */
 export interface HandlerRecorder {
-  began(cell: Cell, kind: number, mark: Postmark | undefined): void;
+  began(cell: Cell, kind: number, mark: Postmark | undefined, payload: unknown): void;
   ended(cell: Cell, kind: number, mark: Postmark | undefined): void;
   timer(cell: Cell, kind: number): void;
 }

@@ -1,10 +1,11 @@
-/** Raft, Paxos and PBFT groups. The page remembers each member's recent roles, so that an election stays visible. */
+/** The groups of all protocols. The page remembers each member's recent roles, so that an election stays visible. */
 
+import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Group, Groups, Member } from '../../src/answers.ts';
 import { usePoll } from '../api.ts';
 import { clock, count } from '../format.ts';
-import { Action, Badge, Card, Empty, Loaded, Notice, Search, toneOf } from '../parts.tsx';
+import { Action, Badge, Card, Empty, Loaded, Notice, Search, toneOf, Values } from '../parts.tsx';
 import type { ViewProps } from '../view.tsx';
 
 const WINDOW = 30_000;
@@ -52,17 +53,59 @@ export function ConsensusView({ params }: ViewProps) {
           {groups.length === 0 && (
             <Card>
               <Empty title="No groups">
-                {search ? 'No name matches.' : 'This process has not started Raft, Paxos or PBFT.'}
+                {search
+                  ? 'No name matches.'
+                  : 'This process has not started Raft, Paxos, PBFT or a protocol of your own.'}
               </Empty>
             </Card>
           )}
-          {groups.map((group) => (
-            <GroupCard key={`${group.kind} ${group.name}`} group={group} />
-          ))}
+          {groups.map((group) => {
+            const View = group.protocol === 'service' ? DefinedCard : GroupCard;
+            return <View key={`${group.kind} ${group.name}`} group={group} />;
+          })}
           {total > groups.length && <p class="hint">{count(total - groups.length)} more groups. Search to find one.</p>}
         </>
       )}
     </Loaded>
+  );
+}
+
+/** A group from `defineProtocol` or `defineService`. */
+function DefinedCard({ group }: { group: Group }) {
+  const { kind, name, members, error } = group;
+  const connected = members.filter(({ role, detail }) => role === 'up' && !detail?.isIsolated);
+  const title = (
+    <>
+      {name} {kind !== name && <small>{kind}</small>}
+    </>
+  );
+  return (
+    <Card title={title} aside={`${connected.length} of ${members.length} members connected`} label={`${kind} ${name}`}>
+      {error !== undefined && <Notice>{error}</Notice>}
+      <ul class="members">
+        {members.map((member) => (
+          <MemberItem key={member.id} group={group} member={member}>
+            <Values values={member.detail?.values ?? []} />
+          </MemberItem>
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+function MemberItem({ group, member, children }: { group: Group; member: Member; children: ComponentChildren }) {
+  const { id, role, problem, detail } = member;
+  return (
+    <li class={toneOf(detail?.isIsolated ? 'isolated' : role)} aria-label={`${id}, ${role}`}>
+      <header>
+        <b>{id}</b>
+        {detail?.isIsolated && <Badge status="isolated" />}
+        <Badge status={role} />
+      </header>
+      {children}
+      {problem !== undefined && <p title={problem}>{problem}</p>}
+      <MemberActions group={group} member={member} />
+    </li>
   );
 }
 
@@ -83,11 +126,7 @@ function GroupCard({ group }: { group: Group }) {
       {group.error !== undefined && <Notice>{group.error}</Notice>}
       <ul class="members">
         {group.members.map((member) => (
-          <li key={member.id} class={toneOf(member.role)} aria-label={`${member.id}, ${member.role}`}>
-            <header>
-              <b>{member.id}</b>
-              <Badge status={member.role} />
-            </header>
+          <MemberItem key={member.id} group={group} member={member}>
             <dl>
               <dt>{term}</dt>
               <dd>{count(member.term)}</dd>
@@ -101,9 +140,7 @@ function GroupCard({ group }: { group: Group }) {
               <i class="faint" style={{ width: `${(100 * (member.last ?? 0)) / end}%` }} />
               <i style={{ width: `${(100 * (member.committed ?? 0)) / end}%` }} />
             </div>
-            {member.problem !== undefined && <p title={member.problem}>{member.problem}</p>}
-            <MemberActions group={group} member={member} />
-          </li>
+          </MemberItem>
         ))}
       </ul>
       <Roles timeline={timeline} members={group.members} />
@@ -120,8 +157,15 @@ function GroupCard({ group }: { group: Group }) {
   );
 }
 
-function MemberActions({ group: { kind, name, node: owner }, member }: { group: Group; member: Member }) {
-  const { id, role, node, process } = member;
+function MemberActions({
+  group: { kind, protocol = kind, name, node: owner },
+  member,
+}: {
+  group: Group;
+  member: Member;
+}) {
+  const { id, role, node, process, detail } = member;
+  const target = { protocol, name, id, ...(process && { process }) };
   return (
     <footer>
       {node !== undefined && node !== 'main' && role !== 'unreachable' && (
@@ -129,7 +173,17 @@ function MemberActions({ group: { kind, name, node: owner }, member }: { group: 
           Kill {node}
         </Action>
       )}
-      {kind === 'raft' && role === 'follower' && (
+      {detail?.isIsolated === false && (
+        <Action name="isolate" params={target} done={`Isolated ${id}.`} isDestructive>
+          Isolate
+        </Action>
+      )}
+      {detail?.isIsolated && (
+        <Action name="heal" params={target} done={`Healed ${id}.`}>
+          Heal
+        </Action>
+      )}
+      {kind === 'raft' && role === 'follower' && !detail?.isIsolated && (
         <Action name="transfer" params={{ kind, name, node: owner, to: id }} done={`${id} is the leader.`}>
           Make leader
         </Action>

@@ -29,7 +29,7 @@ async function scan(kernel: BareKernel, visit: (cell: Cell) => boolean | void): 
     }
 }
 
-async function find(kernel: BareKernel, params: Params): Promise<Cell> {
+export async function findActor(kernel: BareKernel, params: Params): Promise<Cell> {
   const id = integer(params, 'id', 0, Number.MAX_SAFE_INTEGER);
   const { cell: root } = kernel.root;
   let found = root !== undefined && (id === 0 || id === idOf(root)) ? root : kernel.refs.exported(id);
@@ -83,7 +83,7 @@ export async function listChildren(kernel: BareKernel, params: Params): Promise<
   const offset = integer(params, 'offset', 0, OFFSET_MAX);
   await kernel.use(Activity).measure();
   const rows: ActorRow[] = [];
-  let child = (await find(kernel, params)).more?.children?.first;
+  let child = (await findActor(kernel, params)).more?.children?.first;
   for (let index = 0; child !== undefined && rows.length < PAGE_SIZE; child = child.next) {
     if (index++ < offset) continue;
     const { cell, node, id, name, interface: of } = child.ref;
@@ -102,7 +102,7 @@ export async function describeActors(kernel: BareKernel, params: Params): Promis
 
 export async function describeActor(kernel: BareKernel, params: Params): Promise<ActorDetail> {
   await kernel.use(Activity).measure();
-  const cell = await find(kernel, params);
+  const cell = await findActor(kernel, params);
   const { parent, state } = cell;
   const isCore = typeof state === 'object' && state !== null && 'core' in state && 'start' in state;
   const isInternal = isCore || kernel.use(Shutdown).stages.has(cell.ref);

@@ -51,7 +51,8 @@ export class NodeLink implements KernelListener {
     if (index === -1 || nodes.isRemote(index)) throw new RequestError(404, `This process has no node '${node}'.`);
     if (!nodes.isUp(index)) throw new RequestError(503, `Node ${node} is down.`);
     const count = (change: number): unknown => this.#inFlight.set(index, (this.#inFlight.get(index) ?? 0) + change);
-    if ((this.#inFlight.get(index) ?? 0) >= IN_FLIGHT_MAX)
+    // An isolation must end even if the node is blocked when the inspector closes.
+    if ((this.#inFlight.get(index) ?? 0) >= IN_FLIGHT_MAX && name !== 'heal')
       throw new RequestError(503, `Node ${node} is not answering.`);
     count(1);
     const reply = this.#load(system, node, index)

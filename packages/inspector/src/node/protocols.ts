@@ -1,6 +1,6 @@
 /** Reads consensus groups, the DHT's ring and held locks through the handles of their services. */
 
-import type { BareKernel } from '@troupe/actors/host';
+import { type BareKernel, Monitor } from '@troupe/actors/host';
 import type { DhtHandle } from '@troupe/dht/service';
 import type { Locks } from '@troupe/lock/service';
 import type { PaxosStatus } from '@troupe/paxos';
@@ -8,7 +8,16 @@ import type { PbftStatus } from '@troupe/pbft';
 import type { RaftStatus } from '@troupe/raft';
 import type { RaftHandle } from '@troupe/raft/service';
 import type { ServiceHandle } from '@troupe/service-kit';
-import { type HeldLock, type Member, PAGE_SIZE, type Params, type Ring, type RingMember } from '../answers.ts';
+import { CoreHandle } from '@troupe/service-kit/internal';
+import {
+  type HeldLock,
+  type Member,
+  PAGE_SIZE,
+  type Params,
+  type Ring,
+  type RingMember,
+  type Service,
+} from '../answers.ts';
 import { oneOf, required } from '../params.ts';
 import { handleOf, LIMITS } from './services.ts';
 
@@ -40,9 +49,17 @@ const MEMBER_OF = {
   }),
 };
 
+const definedMember = ({ hasLeft }: { hasLeft?: true }): Omit<Member, 'id'> => ({ role: hasLeft ? 'left' : 'up' });
+
+/** Lists the services from `defineService` and `defineProtocol`. Their kind is the name of their definition. */
+export function listDefined(kernel: BareKernel): Service[] {
+  const entries = [...kernel.use(Monitor).services].filter(({ handle }) => handle instanceof CoreHandle);
+  return entries.map(({ kind, name }) => ({ kind, name, node: kernel.name }));
+}
+
 export async function readMembers(kernel: BareKernel, params: Params): Promise<Member[]> {
-  const handle = handleOf<ServiceHandle<ReadonlyMap<string, object>>>(kernel, params, CONSENSUS);
-  const memberOf = MEMBER_OF[oneOf(params, 'kind', CONSENSUS)];
+  const handle = handleOf<ServiceHandle<ReadonlyMap<string, object>>>(kernel, params, [required(params, 'kind')]);
+  const memberOf = handle instanceof CoreHandle ? definedMember : MEMBER_OF[oneOf(params, 'kind', CONSENSUS)];
   return [...(await handle.status(STATUS_LIMITS))].map(([id, status]) =>
     status instanceof Error
       ? { id, role: 'unreachable', problem: status.message }

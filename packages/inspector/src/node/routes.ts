@@ -6,7 +6,8 @@ import type { BareKernel } from '@troupe/actors/host';
 import type { NodeSample, Params } from '../answers.ts';
 import { describeActor, describeActors, isServiceActor, listActors, listChildren } from './actors.ts';
 import { listEntities, readEntity } from './entities.ts';
-import { listLocks, readMembers, readRing, transferLeadership } from './protocols.ts';
+import { readMember, setIsolated } from './members.ts';
+import { listDefined, listLocks, readMembers, readRing, transferLeadership } from './protocols.ts';
 import {
   deleteMessage,
   listFailedMessages,
@@ -29,7 +30,11 @@ export const NODE_ROUTES: Readonly<Record<string, (kernel: BareKernel, params: P
   rows: describeActors,
   children: listChildren,
   'is-service': isServiceActor,
+  defined: listDefined,
   members: readMembers,
+  member: readMember,
+  isolate: setIsolated(true),
+  heal: setIsolated(false),
   transfer: transferLeadership,
   ring: readRing,
   locks: listLocks,

@@ -70,6 +70,8 @@ class DiagramWriter {
   readonly #leftOut: number;
   /** Send events, by message id. */
   readonly #sendings = new Map<string, TraceEvent>();
+  /** The labels of the messages to protocol members, by message id. Only the receiver records them. */
+  readonly #labels = new Map<string, string>();
   /** Maps message ids to the numeric ids that diagrams use. */
   readonly #numbers = new Map<string, number>();
   /** The last row of each node incarnation. */
@@ -82,6 +84,7 @@ class DiagramWriter {
     this.#leftOut = lives.reduce((sum, { dropped }) => sum + dropped, 0);
     for (const event of events)
       if (event.kind === 'send' && event.message !== undefined) this.#sendings.set(event.message.id, event);
+    for (const { message, label } of events) if (message && label) this.#labels.set(message.id, label);
   }
 
   take(event: TraceEvent): void {
@@ -140,7 +143,7 @@ class DiagramWriter {
     // Node lanes show only messages between different nodes.
     if (!this.#byActor && peer === node) return;
     const to = this.#byActor && message.target !== undefined ? laneOfActor(peer, message.target) : peer;
-    const text = `${wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
+    const text = `${this.#labels.get(message.id) ?? wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
     const sent: TracedSend = { id: this.#number(message.id), to: nodeId(to), text, fate: 'sent' };
     const key = actorKey(event);
     const isOfThis = key === undefined ? row?.isAside === true : row?.actor === key;
@@ -163,7 +166,7 @@ class DiagramWriter {
     if (this.#byActor && (message.frame === 'tell' || message.frame === 'ask' || actor === undefined)) return;
     const row = this.#newRow(event, {
       kind: 'deliver',
-      text: `${wordsOf(message, text)}${targetOf(sending?.message ?? message)}`,
+      text: `${this.#labels.get(message.id) ?? wordsOf(message, text)}${targetOf(sending?.message ?? message)}`,
       received: this.#number(message.id),
       ...this.#cameFrom(sending, peer),
     });
@@ -171,7 +174,7 @@ class DiagramWriter {
   }
 
   #begin(event: TraceEvent, row: Row | undefined): void {
-    const { message, text } = event;
+    const { message, label: text = event.text } = event;
     const key = actorKey(event);
     if (row !== undefined && !row.hasEnded && this.#isLast(event, row)) {
       const isNext = row.message !== undefined && row.message === message?.id;
