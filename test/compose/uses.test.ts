@@ -4,11 +4,11 @@ import { nats } from 'troupe/nats';
 import type { NamedKeys, Roster } from 'troupe/pbft';
 import { checkCore } from 'troupe/protocol/testing';
 import { explore } from 'troupe/sim';
-import { behavesLike, COUNTER, simulation } from 'troupe/workloads';
+import { behavesLike, COUNTER, simulation, UNIQUE_IDS } from 'troupe/workloads';
 import { expect, expectTypeOf, it } from 'vitest';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { Network, n1, n2, n3, violationOf } from './fixtures/network.ts';
-import { Counter, cell, counter, Recorded } from './fixtures/parts.ts';
+import { Calendar, Counter, calendar, cell, counter, Recorded } from './fixtures/parts.ts';
 import { audited, type OnPbft, tally } from './fixtures/services.ts';
 
 const sum = replicated({
@@ -148,6 +148,17 @@ it('a protocol with snapshots is a service with typed calls', async () => {
   expectTypeOf(handle.ask.add).returns.resolves.toEqualTypeOf<number>();
   expect(await handle.ask.add(2)).toBe(2);
   expect(await handle.request({ kind: 'take-global-snapshot' })).toHaveProperty('snapshot');
+});
+
+it("a table's dates and buffers pass through a generator, also when it is replayed", async () => {
+  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using handle = await Calendar.start(system, { nodes: { a: 'main' }, storage: 'memory' });
+  const day = new Date(5);
+  expect(await handle.ask.book(day)).toStrictEqual({ day, code: Buffer.from('ok') });
+  await expect(handle.ask.book(day)).rejects.toMatchObject({ code: 'TROUPE_REFUSED', data: { day } });
+  const requests = () => [{ node: n1, request: { handler: 'generate', payload: 1 } as const }];
+  const base = simulation(calendar, UNIQUE_IDS);
+  expect(explore({ ...base, exploration: { ...base.exploration, nodes: 1, requests } }).verdict).toBe('holds');
 });
 
 it('a table on PBFT takes a roster', () => {

@@ -11,8 +11,10 @@ import { discard, nameOf, resume } from './execution.ts';
 import { type HandlerRequest, has, unknownHandler } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { failed, type HandlerReply, timedOut } from './outcome.ts';
+import { unpack } from './part-values.ts';
 import { stepPart } from './parts.ts';
 import type { Action, Answers, MemberState, Round, Step, Task } from './state.ts';
+import { pack } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
 
 /** A member rejects requests while it runs this many generators. */
@@ -24,7 +26,8 @@ const TIMEOUT_DEFAULT = 10_000;
 const BACKOFF_PERIODS_MAX = 32;
 
 export function onRequest(step: Step, { id, request }: RequestEvent<HandlerRequest>): void {
-  const { handler, payload, timeout = TIMEOUT_DEFAULT } = request ?? {};
+  const { handler, timeout = TIMEOUT_DEFAULT } = request ?? {};
+  let payload = request?.payload;
   try {
     if (!has(step.program.on, handler)) throw unknownHandler(handler, step.program.on);
     assertOption(typeof timeout === 'number' && timeout >= 0, 'timeout to be 0 or more', timeout);
@@ -33,6 +36,7 @@ export function onRequest(step: Step, { id, request }: RequestEvent<HandlerReque
         'TROUPE_SERVICE_OVERLOADED',
         `The member has ${TASKS_MAX} requests in progress. Check that the other members are up.`,
       );
+    if (step.state.parts !== undefined) payload = pack(payload, 'payload');
   } catch (error) {
     return step.out.reply(id, failed(error, handler));
   }
@@ -78,7 +82,12 @@ function advance(step: Step, task: Task): void {
     const { now } = step;
     // The part stops working on the call when this task has stopped waiting.
     const left = Math.max(0, Math.min(timeout, task.startedAt + task.timeout - now));
-    stepPart(step, part, { kind: 'request', now, id: sequence, request: { handler, payload, timeout: left } });
+    stepPart(step, part, {
+      kind: 'request',
+      now,
+      id: sequence,
+      request: { handler, payload: unpack(payload), timeout: left },
+    });
   }
   if (size === 0 || timeout !== Infinity) step.out.setTimer(sequence, (size === 0 ? 0 : timeout) as Ticks);
 }

@@ -4,7 +4,9 @@ import type { MemberCallOptions, ProtocolContext, Waiting } from './definition.t
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { copy, errorOf, type HandlerReply } from './outcome.ts';
+import { partReply } from './part-values.ts';
 import type { Part, Step, Task, Wait } from './state.ts';
+import { pack } from './table/values.ts';
 
 /** The execution that a context belongs to. */
 export interface Runner {
@@ -124,7 +126,10 @@ export class Context implements Api {
     const members = [this.self];
     return this.#methods(
       (handler, payload, options) =>
-        this.#wait({ handler, payload: copy(payload), members, size: 1, timeout: timeoutOf(options), part }, true),
+        this.#wait(
+          { handler, payload: pack(payload, 'payload'), members, size: 1, timeout: timeoutOf(options), part },
+          true,
+        ),
       // The reads of a `protocol` are for its members only.
       writes === undefined ? { ...on, ...reads } : on,
     );
@@ -142,7 +147,7 @@ export class Context implements Api {
 
   #wait(wait: Wait, isSingle: boolean): Waiting<unknown> {
     this.#runner.create(wait);
-    return waitFor(wait, isSingle);
+    return wait.part === undefined ? waitFor(wait, isSingle) : waitForPart(wait);
   }
 }
 
@@ -161,4 +166,10 @@ function* waitFor(wait: Wait, isSingle: boolean): Waiting<unknown> {
   const reply = (yield wait) as HandlerReply<unknown[]>;
   if ('error' in reply) throw errorOf(reply.error);
   return copy(isSingle ? reply.value[0] : reply.value);
+}
+
+function* waitForPart(wait: Wait): Waiting<unknown> {
+  const reply = partReply((yield wait) as HandlerReply);
+  if ('error' in reply) throw errorOf(reply.error);
+  return reply.value;
 }

@@ -2,13 +2,15 @@
  * Runs the generator of a task. A core's state must be plain data, so the task records each action and its result. The
  * live generator is only a cache. When the state is a copy, as in the explorer or after a snapshot, the history is replayed.
  */
-import { fingerprint, preview, TroupeError } from '@troupe/protocol';
+import { fingerprint, isTroupeError, preview, TroupeError } from '@troupe/protocol';
 import { Context, type Runner } from './context.ts';
 import type { Waiting } from './definition.ts';
 import { composeError } from './errors.ts';
 import { has, mustBe } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
+import { partReply, unpack, withData } from './part-values.ts';
 import type { Action, Part, Program, Step, Task, Wait } from './state.ts';
+import { copyData } from './table/values.ts';
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
@@ -57,6 +59,8 @@ class Execution implements Runner {
         this.#mistake ?? (missed ? this.#differs(missed, `an exception (${error})`) : error),
         this.task.handler,
       );
+      if (step.state.parts !== undefined && isTroupeError(error, 'TROUPE_REFUSED') && reply.error.code === error.code)
+        return withData(reply.error, error.data);
       const isMisleading =
         promisesNoEffect(reply) && this.task.history.some((action) => mayHaveWritten(step.program, action));
       return isMisleading ? { error: { ...reply.error, kind: 'failed' } } : reply;
@@ -84,7 +88,7 @@ class Execution implements Runner {
         this.#mustHaveWaited();
         const missed = history[this.#position];
         if (missed !== undefined) throw this.#differs(missed, 'a return');
-        return { value: copy(value) };
+        return { value: this.step.state.parts === undefined ? copy(value) : copyData(value, 'result') };
       }
       const wait = this.#created;
       if (wait === undefined || value !== wait) throw this.#invalid('used yield. Use yield* on a call or on sleep');
@@ -99,7 +103,7 @@ class Execution implements Runner {
     const { handler, payload, isTimer } = this.task;
     const generator = (isTimer ? timers[handler]?.run : on[handler])?.(
       new Context(this),
-      copy(payload),
+      this.step.state.parts === undefined || isTimer ? copy(payload) : unpack(payload),
     ) as Waiting<unknown>;
     mustBe(typeof generator?.next === 'function', `'${handler}' to be a generator, or to return a call`, generator);
     return generator;
@@ -147,8 +151,10 @@ const promisesNoEffect = (reply: HandlerReply | null): boolean =>
 function mayHaveWritten({ writes, parts }: Program, { input, reply }: Action): boolean {
   if (!('handler' in input)) return input[0] === 'tell';
   if (input.part === undefined) return has(writes, input.handler);
-  return has((parts[input.part] as Part).definition.on, input.handler) && !promisesNoEffect(reply);
+  return has((parts[input.part] as Part).definition.on, input.handler) && !promisesNoEffect(reply && partReply(reply));
 }
 
 const textOf = (input: Action['input']): string =>
-  'handler' in input ? `${nameOf(input)}(${preview(input.payload)}) at [${input.members}]` : preview(input);
+  'handler' in input
+    ? `${nameOf(input)}(${preview(input.part === undefined ? input.payload : unpack(input.payload))}) at [${input.members}]`
+    : preview(input);

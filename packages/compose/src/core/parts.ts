@@ -18,6 +18,7 @@ import { has, isObject, mustBe } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
 import type { Part, Step } from './state.ts';
 import { PARTS_FORMAT } from './stored-parts.ts';
+import { pack } from './table/values.ts';
 
 /** The host reaches a part with this handler and the payload `{ name, request }`, and receives the part's reply. */
 export const PART_REQUEST = 'troupe/part';
@@ -72,7 +73,7 @@ class NamedPort extends PartPort {
     // The id of a round is a number, and that of a `PART_REQUEST` is wrapped.
     if (typeof id === 'object') return super.reply(id?.name ?? null, reply);
     const { self, incarnation } = this.#step.state;
-    const answers = [{ sequence: id as number, reply }];
+    const answers = [{ sequence: id as number, reply: { value: pack(reply, 'reply') } }];
     this.#step.answers.push({ to: self, message: { kind: 'answers', incarnation, answers } });
   }
 

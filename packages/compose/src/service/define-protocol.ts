@@ -12,6 +12,7 @@ import {
 import { type HandlerRequest, has } from '../core/handlers.ts';
 import { copy, type HandlerReply } from '../core/outcome.ts';
 import { findTable } from '../core/replicated.ts';
+import type { Part } from '../core/state.ts';
 import { copyData } from '../core/table/values.ts';
 import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
 import { tableChecks } from './table-checks.ts';
@@ -48,7 +49,8 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
     ...settings,
     checks: tableChecks(core),
   });
-  const copyOf = findTable(core) === undefined ? copy : copyData;
+  const hasParts = Object.keys((core as Partial<Part>).definition?.uses ?? {}).length > 0;
+  const copyOf = findTable(core) === undefined && !hasParts ? copy : copyData;
   const { tickMilliseconds = 1 } = settings;
   const send: Send<CoreHandle<AnyShape, Details>> = (handle, { handler, payload }, options?: CoreRequestOptions) => {
     // The member stops working on a request when its caller has stopped waiting.
