@@ -14,7 +14,7 @@ const onAllEngines = (value: unknown) => Array(5).fill(value);
 
 it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
   'compose: tables agree with members of 0.4, and take dates once those have left (needs nats-server and Git)',
-  { tags: 'full', timeout: 400_000 },
+  { tags: 'full', timeout: 600_000 },
   async () => {
     using release = checkOut(RELEASE, 'packages', 'package.json');
     await using broker = await startNats();

@@ -55,3 +55,22 @@ it.each([1, 2])(
     expect(machine.snapshot(restored)).toEqual(machine.snapshot(running));
   },
 );
+
+it('answers a read of many rows, and rejects one that sorts them', () => {
+  type Rows = { id: number }[];
+  const reads = {
+    odd: (rows: Rows) => rows.filter(({ id }) => id % 2).length,
+    sorted: (rows: Rows) => rows.sort((a, b) => b.id - a.id),
+  };
+  const machine = machineOf(
+    { init: () => Array.from({ length: 30_000 }, (_, id) => ({ id })), on: {}, reads: reads as never },
+    '1',
+  );
+  const state = machine.create();
+  expect(machine.query(state, { handler: 'odd', payload: null })).toEqual({ value: 15_000 });
+  expect(machine.query(state, { handler: 'sorted', payload: null })).toHaveProperty(
+    'error.code',
+    'TROUPE_PROTOCOL_HANDLER_FAILED',
+  );
+  expect((state.data as Rows)[0]).toEqual({ id: 0 });
+});

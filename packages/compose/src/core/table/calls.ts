@@ -80,12 +80,14 @@ export function read(
     if (!has(reads, handler)) throw unknownHandler(handler, reads);
     const view = new ReadView(handler);
     try {
-      return copyValue(reads[handler]?.(view.of(data), payloadOf(call), context));
+      const result = copyValue(reads[handler]?.(view.of(data), payloadOf(call), context));
+      if (!view.isExhausted) return result;
     } catch (error) {
-      if (view.violation !== undefined || isTroupeError(error)) throw error;
-      // Native functions such as `structuredClone` reject proxies.
-      return reads[handler]?.(data, payloadOf(call), context);
+      if (isTroupeError(error) && !view.isExhausted) throw error;
     }
+    if (view.violation !== undefined) throw view.violation;
+    // The read is too large for the view, or calls a native function that rejects proxies, such as `structuredClone`.
+    return reads[handler]?.(data, payloadOf(call), context);
   };
   if (mayEncode) return replyOf(handler, answer);
   try {

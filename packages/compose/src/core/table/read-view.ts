@@ -4,10 +4,15 @@ import { copyValue, isBuiltIn, isRecord } from '@troupe/protocol/internal';
 
 type Collection = Map<unknown, unknown> | Set<unknown>;
 
+/** A scan through proxies takes twenty times as long, and a larger one would hold up heartbeats. */
+const OBJECTS_MAX = 20_000;
+
 /** The view of one read. Objects, arrays, maps and sets are proxies. Other values, such as dates, are copied on access. */
 export class ReadView implements ProxyHandler<object> {
   /** Set if the read has tried to change the state. */
   violation: TroupeError | undefined;
+  /** Set if the read has been interrupted, because it visits too many objects. */
+  isExhausted = false;
   readonly #handler: string;
   readonly #views = new Map<unknown, object>();
   /** Filled on demand, because few reads use an object as a key. */
@@ -21,6 +26,8 @@ export class ReadView implements ProxyHandler<object> {
     if (typeof value !== 'object' || value === null) return value;
     let view = this.#views.get(value);
     if (view !== undefined) return view;
+    this.isExhausted = this.#views.size >= OBJECTS_MAX;
+    if (this.isExhausted) throw new RangeError('The read is too large for a view, and runs again.');
     // A proxy cannot replace the fields of a frozen target.
     if (Array.isArray(value)) view = new Proxy(Object.isExtensible(value) ? value : [...value], this);
     else if (isRecord(value)) view = new Proxy(Object.isExtensible(value) ? value : { ...value }, this);
@@ -31,6 +38,8 @@ export class ReadView implements ProxyHandler<object> {
   };
 
   get(target: object, key: string | symbol): unknown {
+    // A sort reads every element before it writes one.
+    if (key === 'sort' && Array.isArray(target)) return () => this.set();
     return this.of((target as Record<string | symbol, unknown>)[key]);
   }
 
