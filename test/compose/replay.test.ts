@@ -8,6 +8,9 @@ import { keys, MEMBERS, original } from './fixtures/accounts.ts';
 import { edited } from './fixtures/accounts-edited.ts';
 import { faulty } from './fixtures/accounts-faulty.ts';
 
+const versionAfter = (event: string, version: typeof original) =>
+  event.endsWith('edit') === (version === original) ? edited : original;
+
 describe.each(Object.keys(original.start))('%s', (engine) => {
   const main =
     (version: typeof original, isClustered = false) =>
@@ -36,27 +39,28 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
     async (seed) => {
       const chooser = new RandomChooser(seed);
       const draw = (n: number) => chooser.choose('test', n);
-      await simulateProcesses({ seed, processes: { a: main(original) } }, async (world) => {
+      const amounts = () => [...Array.from({ length: draw(6) }, () => draw(2_000)), 5_000];
+      let isLost = false;
+      const { logs } = await simulateProcesses({ seed, processes: { a: main(original) } }, async (world) => {
         await allUp(world);
         let version = original;
         const plain = version.code.init();
         const events = ['close and edit', 'stop and edit', 'kill', 'kill and edit', 'kill', 'stop'];
         while (events.length > 0) {
-          for (let left = draw(6); left >= 0; left--) {
-            const amount = left === 0 ? 5_000 : draw(2_000);
+          for (const amount of amounts())
             expect(await deposit(world, amount)).toBe(version.code.deposit(plain, amount));
-          }
           const [event] = events.splice(draw(events.length), 1) as [string];
-          const next = event.endsWith('edit') === (version === original) ? edited : original;
+          const next = versionAfter(event, version);
           if (event.startsWith('close')) await world.call('a', ({ account }) => account.close());
-          if (event.startsWith('kill')) {
-            await world.sleep(500);
-            world.kill('a', { powerLoss: draw(2) === 0 });
-          }
+          if (event.startsWith('kill'))
+            await world.sleep(500).then(() => world.kill('a', { powerLoss: draw(2) === 0 }));
           await world.upgrade('a', main(next));
           if (event === 'kill and edit' && (await total(world)) !== plain.total) {
-            expect(await problems(world)).toMatch(/other results.*start the previous code/);
+            expect(await problems(world)).toMatch(/other results.*(start the previous code|restore a backup)/);
             await world.upgrade('a', main(version));
+            await world.sleep(4_000);
+            isLost = (await total(world)) !== plain.total || (await problems(world)) !== '';
+            if (isLost) return;
           } else version = next;
           expect(await total(world), event).toBe(plain.total);
           expect(await problems(world), event).not.toMatch(/other results|another state/);
@@ -64,6 +68,8 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
         await world.sleep(4_000);
         expect(await problems(world)).toBe('');
       });
+      // The remedy comes too late if a periodic snapshot has followed the replay.
+      if (isLost) expect(JSON.stringify(logs)).toContain('a snapshot has made them permanent');
     },
   );
 

@@ -100,6 +100,12 @@ export class ReplayCheck {
   /** Call it when a snapshot begins, so that its mark is durable first. */
   onSnapshot(): void {
     if (this.#passed.length === 0) return;
+    if (this.#hasDiffered) {
+      this.#hasDiffered = false;
+      this.#problems.clear();
+      const detail = `The member ${this.#ctx.name} got other results in a replay than it had acknowledged, and a snapshot has made them permanent. Check the state, and restore a backup if it is wrong.`;
+      this.#problems.report(this.#name, detail);
+    }
     this.#passed = this.#withCurrent().slice(-MARKS_MAX);
     this.#write();
   }
