@@ -157,8 +157,7 @@ describe.each(Object.entries(protocols))('%s', (name, { members, position, leade
     await Promise.all(members.map((member) => world.upgrade(member, main(2, true))));
     await append(world, 'a', 'second');
     await world.upgrade('a', main(2));
-    // PBFT has no takeSnapshot, so it reapplies the commands after its last checkpoint.
-    expect(await read(world, 'a')).toEqual([name === 'pbft' ? 'FIRST' : 'first', 'SECOND']);
+    expect(await read(world, 'a')).toEqual(['first', 'SECOND']);
   });
 
   test('gives its errors the same kinds', async (world, _leader, client) => {
