@@ -103,7 +103,7 @@ export class CopyEpisode {
   }
 
   #member(losesCopy: boolean, fails: boolean): AskMember {
-    const [run, state, isOld] = [this.#run, this.#state, this.#run.oneIn(3, 'earlier release')];
+    const [run, state] = [this.#run, this.#state];
     const beginOther = (): unknown => this.#query({ kind: 'copy-begin', id: `other ${run.nextId()}`, hasTail: false });
     let [others, queries] = [0, 0];
     const disturb = (query: Extract<CopyQuery, { index: number }>): void => {
@@ -134,7 +134,7 @@ export class CopyEpisode {
         this.#query(query);
         this.#apply(0);
       }
-      const answer = this.#query(isOld && query.kind === 'copy-page' ? { ...query, wantsSize: false } : query);
+      const answer = this.#query(query);
       this.#probe.throws = false;
       if (answer.kind === 'copy-lost') this.#losses++;
       return answer;

@@ -1,5 +1,6 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import { assert } from '@troupe/protocol';
 import {
   answerOf,
   type FollowOptions,
@@ -206,11 +207,7 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     const left = (): number => Math.max(1, deadline - this.#host.now());
     const reader = this.#readers.get('linearizable') as Reader<PaxosRequest, PaxosReply>;
     const position = await reader.read({ kind: 'position' }, options);
-    if (position.kind !== 'position')
-      throw paxosError(
-        'TROUPE_PAXOS_UNAVAILABLE',
-        'The leader runs an older release, which takes no snapshots on request.',
-      );
+    assert(position.kind === 'position', 'the leader to report its position');
     // A group without commands has at least its first barrier.
     const slot = Math.max(1, position.index);
     if (!members.has(id)) throw members.notFound(id);

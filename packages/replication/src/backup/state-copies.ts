@@ -19,7 +19,7 @@ export type CopyQuery =
       readonly index: number;
       readonly part: 'state' | 'tail';
       readonly offset: number;
-      /** Asks for the size of the part. Members of release 0.2 ignore it. */
+      /** Asks for the size of the part. */
       readonly wantsSize?: boolean;
     }
   | { readonly kind: 'copy-end'; readonly id: string };

@@ -75,13 +75,19 @@ export class StateCopy implements Disposable {
     }
   }
 
-  /** Returns the size of the state. A member of release 0.2 does not report it, so its pages are counted. */
+  /** Returns the size of the state, once the member has serialized it. */
   async size(): Promise<number> {
-    for (let offset = 0; ; this.#run.copied(0)) {
-      const query = { kind: 'copy-page', id: this.#id, index: this.index, part: 'state', offset } as const;
-      const { data, isLast, size } = await this.#send({ ...query, wantsSize: true }, 'copy-page');
-      offset += data.length;
-      if (size !== undefined || isLast) return size ?? offset;
+    const query = {
+      kind: 'copy-page',
+      id: this.#id,
+      index: this.index,
+      part: 'state',
+      offset: 0,
+      wantsSize: true,
+    } as const;
+    for (; ; this.#run.copied(0)) {
+      const { size } = await this.#send(query, 'copy-page');
+      if (size !== undefined) return size;
     }
   }
 
