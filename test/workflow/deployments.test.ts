@@ -1,6 +1,8 @@
 /** Runs whose hosts stop, join or have other code. All times are virtual. */
 import { memoryStore } from '@troupe/entity/extension';
 import { createSystem } from 'troupe';
+import * as durable from 'troupe/durable';
+import { defineEntity } from 'troupe/entity';
 import { nats } from 'troupe/nats';
 import { type AnyWorkflow, defineWorkflow, start, type Workflows } from 'troupe/workflow';
 import { expect, it } from 'vitest';
@@ -80,5 +82,30 @@ it.each([
     else world.crash('n1');
     await results(workflows);
     expect([starts.length, starts.includes('n2')]).toEqual([expected * IDS.length, fault === 'ended']);
+  });
+});
+
+it('saves the result of a step that ends while its only process stops', async () => {
+  const ended: string[] = [];
+  const Mail = defineWorkflow(import.meta, 'W', (flow) =>
+    flow.step('s', ({ ctx }) => ctx.sleep(500 * IDS.indexOf(flow.id)).then(() => ended.push(flow.id))),
+  );
+  const Slow = defineEntity(import.meta, 'Slow', {
+    init: () => ({}),
+    on: { work: (_state, _none: undefined, ctx) => ctx.sleep(9_000) },
+  });
+  async function a() {
+    const system = await createSystem({ defaults: '0.4' });
+    const app = await durable.start(system, { entities: [Slow], workflows: [Mail], storage: { directory: 'data' } });
+    // The stop waits for this handler, and takes no calls in its last phase.
+    system.entity(Slow, '').tell.work();
+    return app.workflows;
+  }
+  await simulateProcesses({ processes: { a } }, async (world) => {
+    await world.whenUp('a');
+    await world.call('a', beginAll);
+    await world.restart('a');
+    await world.call('a', results);
+    expect(ended).toEqual(IDS);
   });
 });

@@ -56,3 +56,9 @@ it.each([0, 60_000])(
     expect(kit.logged('a retry cannot repeat')).toMatchObject([{ fields: { step: 'flight' } }]);
   },
 );
+
+it('logs each time that a parked run makes its schedule skip', async () => {
+  const kit = await setUp(define(() => Promise.reject(new TypeError('a bug'))));
+  await kit.settle(kit.workflows.schedule('W', 'hourly', { cron: '30 * * * *' }), 3 * HOUR);
+  expect(kit.logged('a schedule skipped')).toMatchObject([{ level: 'warn' }, { level: 'warn' }]);
+});

@@ -198,12 +198,19 @@ export class Attempt {
     else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow')) {
       // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
       if (this.lease !== undefined) return await this.lease.interrupt();
-      this.onEnded();
-      return await new Promise((resolve) => task.signal.addEventListener('abort', () => resolve()));
+      return await this.untilReleased(task);
     } else await this.saving?.catch(() => {});
     this.report = report;
     await this.sendReport(task, shared);
     node.keepResult(id);
+  }
+
+  /** Keeps the run in memory until its stopping host releases it, without delaying the stop. */
+  private async untilReleased(task: BackgroundContext): Promise<void> {
+    const { signal } = task;
+    this.onEnded();
+    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+    signal.throwIfAborted();
   }
 
   /** A stopping host neither starts a suspect nor waits for its turn. */
@@ -232,6 +239,8 @@ export class Attempt {
           await (shared.asking = ask.report(this.report, UNLIMITED).finally(() => (shared.asking = undefined)));
         return;
       } catch (error) {
+        // The run takes the report when it is released.
+        if (this.lease === undefined && isTroupeError(error, 'TROUPE_STOPPED')) return await this.untilReleased(task);
         if (this.lease?.isEnded !== false || retries === REPORT_RETRIES_MAX) throw error;
         await leasePeriod(this.kernel);
       }

@@ -90,6 +90,13 @@ export function onRenewal(state: RunState, renewal: Renewal, ctx: Run['ctx']): b
 
 /** Before a graceful move or stop, lets the attempts in flight finish on this node if `detaches`, or else interrupts them. */
 export function releaseAttempts(run: Run, detaches: boolean): void {
+  // A stopping host takes no more calls, so this save is the last chance for the attempts that have ended.
+  const report = detaches ? undefined : run.attempts.values().find((each) => each.report)?.report;
+  if (report !== undefined) {
+    onReports(run, report);
+    run.writeTurns();
+    run.continueIn(1);
+  }
   for (const pending of run.state.pending.filter(isInFlight)) {
     const attempt = attemptOf(run, pending);
     if (attempt === undefined) continue;
