@@ -265,6 +265,16 @@ describe('a definition without a host, beside hosts of others', () => {
       expect(await notes(world)).toEqual(all(['paid']));
     }));
 
+  it('resumes its overdue runs as soon as a host is back', () =>
+    simulate({ ...LISTS, worker: { entities: [NEW.Account], workflows: [NEW.Payout] } }, async (world) => {
+      await join(world, 'imports', 'worker');
+      await begin(world, 0);
+      await world.stop('worker');
+      await world.sleep(44_000);
+      await join(world, 'worker');
+      expect(count('start')).toBe(KEYS.length);
+    }));
+
   it('starts one run for the times that its schedule has missed', () =>
     simulate(LISTS, async (world) => {
       await join(world, 'imports', 'worker');

@@ -2,6 +2,7 @@ import { start } from 'troupe/durable';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
 import { newDisk } from '../entity/fixtures/kit.ts';
+import { DEFINITIONS, Jobs, Sender } from './intake.fixture.ts';
 import { Order, SHOP } from './shop.fixture.ts';
 
 it('lists runs by status without index rows, until a custom store declares that it takes them', async () => {
@@ -26,4 +27,18 @@ it('gives index rows to a store that declares nothing, under the defaults of 0.3
   const { workflows } = await start(system, { ...SHOP, storage });
   await workflows.begin(Order, 3_600_000);
   expect(storage.saves.flat().some(({ type }) => type.startsWith('workflow:Order#'))).toBe(true);
+});
+
+it('delivers a job that a stop has left in an outbox before the jobs of the next start', async () => {
+  const storage = await newDisk();
+  await using system = testSystem({ defaults: '0.4' });
+  const before = await start(system, { entities: [Sender], storage });
+  await system.entity(Sender, 'a').ask.send('first');
+  await before.close();
+  const { queues } = await start(system, { ...DEFINITIONS, storage });
+  await queues.enqueue(Jobs, 'second', { orderingKey: 'k' });
+  const seen: string[] = [];
+  queues.consume(Jobs, ({ payload }) => void seen.push(payload));
+  await system.advance(5_000);
+  expect(seen).toEqual(['first', 'second']);
 });

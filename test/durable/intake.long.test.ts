@@ -1,5 +1,7 @@
 /** `enqueue` and `begin` on PostgreSQL need only the database. */
 
+import { encodeValue } from '@troupe/entity/extension';
+import { decodeSaved, encodeRecord, type StagedMessage, shardOfId } from '@troupe/entity/internal';
 import pg from 'pg';
 import { type ClusterRole, createSystem } from 'troupe';
 import { start } from 'troupe/durable';
@@ -80,6 +82,38 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     await next.queues.enqueue(Jobs, 'second', { orderingKey: 'k' });
     await using worker = await join('upgraded', 'host');
     expect((await consumed(worker.queues, Jobs, 2)).map(({ payload }) => payload)).toEqual(['first', 'second']);
+  });
+
+  it('delivers once what the relay of an earlier release has forwarded but not deleted', async () => {
+    await using web = await join('relayed', 'client');
+    for (const payload of ['forwarded', 'staged'])
+      await committed((transaction) => web.queues.enqueue(Jobs, payload, { orderingKey: 'k', transaction }));
+    await sql.query("UPDATE relayed_staged SET type = 'queue:Jobs'");
+    const [{ position, random, message }] = (await sql.query('TABLE relayed_staged ORDER BY position')).rows;
+    const job = encodeValue('payload', (decodeSaved(new Uint8Array(message)) as StagedMessage)[3]);
+    const relay = ['queue:troupe.relay', 'queue:Jobs'] as const;
+    const record = encodeRecord(relay[0], {
+      version: 1,
+      state: encodeValue('state', { batches: 1, ids: [[position, random]] }),
+      reminders: [],
+      requests: [],
+      extras: {
+        outbox: { retryAt: 1, failures: 0, messages: [['queue:Jobs/', 'addCommitted', 1, 1, job, undefined]] },
+      },
+    });
+    const id = relay.map((text) => Buffer.from(text, 'utf16le').swap16());
+    await sql.query('INSERT INTO relayed VALUES ($1, $2, $3, $4, 1)', [
+      ...id,
+      shardOfId(relay.join('/')),
+      Buffer.from(record),
+    ]);
+    await using worker = await join('relayed', 'host');
+    await worker.queues.enqueue(Jobs, 'new', { orderingKey: 'k' });
+    expect((await consumed(worker.queues, Jobs, 3)).map(({ payload }) => payload)).toEqual([
+      'forwarded',
+      'staged',
+      'new',
+    ]);
   });
 
   it('recognizes a deduplication id in every stage of its message', async () => {

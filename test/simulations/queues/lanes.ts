@@ -244,7 +244,7 @@ class LanesModel implements Model {
           const expiredId = run.oneIn(3, 'expired for the producer')
             ? topic.earlier(each.options.deduplicationId)?.id
             : undefined;
-          const message = { ...each.message, expiredId, hasNote: isStaged && run.oneIn(2, 'note') };
+          const message = { ...each.message, expiredId, sentAt: topic.wall, hasNote: isStaged && run.oneIn(2, 'note') };
           if (message.deduplicationId) items.push([`#j/${message.deduplicationId}`, encodeValue('item', null)]);
           return { ...each, message, isStaged, id: (last.id += 2) };
         });

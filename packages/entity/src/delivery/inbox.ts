@@ -173,6 +173,8 @@ export class Inbox {
       goal === 'saved' ||
       (this.messages.length === 0 && (goal === 'handled' || activation.contents.outbox?.isEmpty !== false));
     await until(activation.kernel, SETTLE_MAX, () => activation.isClosed || isSettled());
+    // A start goes by the stored outbox, which would otherwise be saved lazily.
+    if (goal === 'sent' && ids.length === 0 && !activation.isClosed) activation.save();
     return isSettled() || !activation.isClosed;
   }
 

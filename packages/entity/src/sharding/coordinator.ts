@@ -77,6 +77,7 @@ export class Coordinator implements Coordinating, KernelListener {
   /** The shards that calls are waiting for, while this system claims on demand. */
   private readonly needed = new Set<number>();
   private isRoundQueued = false;
+  private hasResumed = false;
   private hasReportedNoHost = false;
   private timer: Timer | undefined = undefined;
   private failure: unknown = undefined;
@@ -411,6 +412,15 @@ export class Coordinator implements Coordinating, KernelListener {
     const granted = released.length === 0 ? ((await handovers?.request(wanted, this.placement)) ?? []) : [];
     await this.take(granted);
     if (released.length + granted.length > 0) this.queueRound();
+    else if (!this.hasResumed && local.owned.size > 0) this.resumeWaitingWork();
+  }
+
+  /** Once this host has its shards, resumes the saved work that has waited for its definitions. */
+  private resumeWaitingWork(): void {
+    this.hasResumed = true;
+    const waiting = this.placement.needs.filter(({ isSaved }) => isSaved).map(({ type }) => type);
+    const types = typesOf(this.catalogue).filter((type) => waiting.includes(type));
+    if (types.length > 0) this.reminders.wakePostponed(types).catch(() => (this.hasResumed = false));
   }
 
   /** Resolves with the shards that it has claimed again. */

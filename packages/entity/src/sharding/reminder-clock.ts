@@ -5,9 +5,10 @@
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { nextPause, type Threshold, threshold } from '@troupe/protocol/internal';
-import { shardOfId } from '../routing/placement.ts';
+import { ALL_SHARDS, shardOfId } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
 import type { DueEntity, EntityStore } from '../store/entity-store.ts';
+import { POSTPONE } from './store-client.ts';
 
 /** The most entities that are woken concurrently, so that reminders do not flood the system after downtime. */
 export const WAKES_MAX: Threshold = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
@@ -17,6 +18,8 @@ const SLOT_TIMEOUT = 1_000;
 const RETRY = 1_000;
 const SLEEP_MAX = 60_000;
 const WAKE_TIMEOUT = 60_000;
+/** The most entities that `wakePostponed` examines. The others are woken at their time. */
+const POSTPONED_MAX = 16_384;
 
 export class ReminderClock {
   private readonly kernel: BareKernel;
@@ -43,6 +46,14 @@ export class ReminderClock {
     if (dueAt >= this.dueAt || this.isStopped) return;
     this.dueAt = dueAt;
     if (!this.isScanning) this.arm();
+  }
+
+  /** Wakes the entities that other hosts may have put off for lack of their code. Waking one early is harmless. */
+  async wakePostponed(types: readonly string[]): Promise<void> {
+    const due = await this.store.due(ALL_SHARDS, Math.ceil(this.now()) + POSTPONE.max, POSTPONED_MAX);
+    const left = due.filter(({ type }) => types.includes(type));
+    while (left.length > 0 && !this.isStopped)
+      await Promise.all(left.splice(0, WAKES_MAX.value).map((entity) => this.wake(entity, idOf(entity))));
   }
 
   stop(): void {

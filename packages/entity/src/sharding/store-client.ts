@@ -18,7 +18,7 @@ import type { EntityId } from '../store/entity-store.ts';
 /** The most records in one load. */
 export const LOAD_MAX: Threshold = threshold('entity.store-client.loadMax', 64, [1, 2, 5]);
 /** The bounds on the delay before an entity that cannot be activated is woken again, in milliseconds. */
-const POSTPONE = { min: 5_000, max: 600_000 } as const;
+export const POSTPONE = { min: 5_000, max: 600_000 } as const;
 
 export class StoreClient {
   private readonly kernel: BareKernel;
@@ -110,7 +110,9 @@ export class StoreClient {
     const { reminders = [], extras } = saved ?? {};
     const since = Math.min(nextDue(reminders), extras?.outbox?.retryAt ?? Infinity);
     const overdue = since === Infinity ? POSTPONE.max / 10 : now - since;
-    const delay = Math.min(Math.max(need === undefined ? overdue : Math.ceil(overdue / 4), POSTPONE.min), POSTPONE.max);
+    // After downtime, the host with the code may be only moments behind this one.
+    const waited = Math.min(overdue, now - activation.surroundings.servedSince(shard));
+    const delay = Math.min(Math.max(need === undefined ? overdue : Math.ceil(waited / 4), POSTPONE.min), POSTPONE.max);
     if (need !== undefined && (saved === undefined || holdsWork(type.name, saved)))
       void activation.surroundings.codeWaits.report(need, delay);
     const dueAt = now + delay;
