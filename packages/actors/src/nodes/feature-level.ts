@@ -2,8 +2,8 @@
 
 import type { RemoteNodes } from './remote-nodes.ts';
 
-/** A release that adds a message or a format takes the next level. Release 0.2 announces none, which counts as 0. */
-const LEVELS = { '0.3': 1, '0.4': 2, '0.5': 3 } as const;
+/** Each release takes the next level. A cluster always supports the previous release, which is therefore not listed. */
+const LEVELS = { '0.5': 3 } as const;
 
 /** The feature level that this process announces to its cluster. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));

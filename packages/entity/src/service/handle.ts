@@ -1,6 +1,5 @@
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { checkRequestOptions, type Lifetime, type RequestOptions, unsupported } from '@troupe/service-kit';
 import { STUCK_AFTER } from '../activation/invoker.ts';
 import { decodeRecord, type EntityRecord } from '../data/record.ts';
@@ -72,8 +71,8 @@ export class Entities extends EntityServiceHandle {
     if (!definitions.some(({ name }) => name === type))
       throw optionInvalid('the definition', `among those that '${this.name}' runs`, type);
     // An earlier version could save its own records behind the sweep.
-    if (!clusterSupports(kernel, '0.4') || hostVersions.some((each) => each[0] === type && each[1] !== version)) {
-      const reason = `a host has another version of ${type} than ${version}, or a Troupe older than 0.4. Finish the deployment first`;
+    if (hostVersions.some((each) => each[0] === type && each[1] !== version)) {
+      const reason = `a host has another version of ${type} than ${version}. Finish the deployment first`;
       throw unsupported(this.name, 'migrate the entities of', reason);
     }
     const having = { otherVersionThan: version };
