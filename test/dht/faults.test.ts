@@ -56,7 +56,8 @@ describe('members', () => {
       await store.put('!strong', 1);
       for (const node of FIVE) {
         world.crash(node);
-        await world.sleep(5);
+        // A put that goes to the member before its crash is noticed has an unknown outcome.
+        await new Promise<void>((resolve) => system.onEvent(({ type }) => type === 'node-down' && resolve()));
         await store.put('during', node);
         await system.whenUp(node);
         await store.rebalanced();
@@ -135,7 +136,7 @@ describe('members', () => {
 
   it('hold hints for a member that hangs, and hand them over when it returns', () =>
     simulate(5, async (system, world) => {
-      const store = await start(system, { ...SMALL, nodes: FIVE, antiEntropyInterval: 1e6 });
+      const store = await start(system, { ...SMALL, nodes: FIVE, sloppy: true, antiEntropyInterval: 1e6 });
       world.pause('n1', 8_000);
       // Every member coordinates once, so the client learns to avoid n1.
       for (const _ of FIVE) await store.get('key');
@@ -250,6 +251,7 @@ describe('while only one of three members is reachable', () => {
       const store = await start(system, {
         ...SMALL,
         partitionStrategy,
+        sloppy: true,
         w: 1,
         strongPrefixes: ['!'],
         probeInterval: 100,
