@@ -12,6 +12,7 @@ import {
   withPasswordFunction,
 } from './options.ts';
 import { sqlStateOf } from './sql.ts';
+import { transactionStatusOf } from './transaction-status.ts';
 import { queryOn } from './values.ts';
 
 const TIMEOUT = 5_000;
@@ -165,9 +166,8 @@ export class Connections {
   }
 
   private async isIdle({ client, release }: PooledConnection): Promise<boolean> {
-    const known = client as { readonly readyForQuery?: boolean; getTransactionStatus?(): string | null };
-    if (known.readyForQuery && known.getTransactionStatus) return known.getTransactionStatus() === 'I';
-    // A statement of the application is still running, or this version of pg does not report the status.
+    const status = transactionStatusOf(client);
+    if (status !== undefined) return status === 'I';
     try {
       return (await queryOn(client, IS_FIRST_STATEMENT, [], this.timeout)).length > 0;
     } catch (error) {
