@@ -25,7 +25,7 @@ type Decode = (bytes: Uint8Array) => unknown;
 
 /** Returns the checks of a `begin` for which no host is running. */
 export const repeatChecks = (start: Start, decode: Decode): Parameters<typeof askOrStage>[4] => ({
-  saved: (run) => mustHaveInput(start, run, decode),
+  saved: (run) => mustHaveInput(start, run, decode).then(() => (run.state as RunState).turns > 0),
   staged: (earlier) => mustBeSameInput(start, (earlier as Pick<Start, 'input'>).input, decode),
 });
 

@@ -35,7 +35,8 @@ interface SavedEntity {
 
 /** Checks that can reject a message because of an earlier one for its entity. */
 interface RepeatChecks {
-  saved(entity: SavedEntity): Promise<void>;
+  /** Resolves with whether the entity has already applied the message. */
+  saved(entity: SavedEntity): Promise<boolean>;
   /** @param payload That of a message which is still waiting for a host. */
   staged(payload: unknown): void;
 }
@@ -112,10 +113,11 @@ export async function askOrStage(
   });
   if (asked?.value) return;
   const row = rowOf(owner, tell);
-  await limitedCall(host, `'${kind}'`, limits, async () => {
+  const isApplied = await limitedCall(host, `'${kind}'`, limits, async () => {
     const saved = checks && (await readSaved(kernel, tell));
-    if (saved !== undefined) await checks?.saved(saved);
+    return saved !== undefined && (await checks?.saved(saved));
   });
+  if (isApplied) return;
   const earlier = await callStaging(kernel, namespace, checks ? 'insertFirst' : 'insert', row).catch(
     (cause: unknown) => {
       if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER')) throw cause;
