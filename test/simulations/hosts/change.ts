@@ -64,6 +64,10 @@ export class Change {
     this.callers = fleet.present.filter((member) => !joining.includes(member));
     const staying = fleet.hosts.filter((host) => !joining.includes(host));
     this.types = TYPES.filter((type) => staying.some(({ types }) => types.includes(type)));
+    for (const [shard, current] of fleet.assignments.entries()) {
+      const owner = fleet.hosts.find(({ name }) => name === current.owner);
+      if (owner) fleet.assignments[shard] = this.#layout.extend(shard, current, owner.types);
+    }
     this.due = SHARDS.filter((shard) => !this.#layout.keeps(shard, fleet.assignments[shard]));
     this.exposed = fleet.assignments.flatMap(({ owner, loans }, shard) =>
       victims.some(({ name }) => name === owner || loans.values().some((to) => to === name)) ? [shard] : [],

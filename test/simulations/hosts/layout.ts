@@ -69,6 +69,16 @@ export class Layout {
     return loans.size === current.loans.size && loans.entries().every(([type, to]) => current.loans.get(type) === to);
   }
 
+  /** Adds the loans that need no claim: those of types that the owner does not list, to new borrowers. */
+  extend(shard: number, current: Assignment, listed: readonly AnyType[]): Assignment {
+    const next = { ...current, loans: this.#loansOf(shard, current.owner, current.loans) };
+    const isAllowed = (type: AnyType): boolean =>
+      current.loans.has(type)
+        ? current.loans.get(type) === next.loans.get(type)
+        : !listed.includes(type) && current.loans.values().every((to) => to !== next.loans.get(type));
+    return this.keeps(shard, next) && [...current.loans.keys(), ...next.loans.keys()].every(isAllowed) ? next : current;
+  }
+
   #loansOf(shard: number, owner: string, current?: Assignment['loans']): Assignment['loans'] {
     const loans = new Map<AnyType, string>();
     for (const [type, choose] of this.#chooseBorrower)
