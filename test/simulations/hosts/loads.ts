@@ -181,7 +181,8 @@ export const longHandlers: Load = async (change) => {
     run.nextId(),
     run.nextId(),
   ];
-  change.holdsFor += 2 * HANDOFF_TIMEOUT;
+  // If its type stays in its process, the move is tried again after the handler has finished.
+  change.holdsFor += change.hasLoans ? ticks + 6 * PROMPT : 2 * HANDOFF_TIMEOUT;
   const outcomes: string[] = [];
   await fleet.call(caller, ({ system }) => {
     const { ask } = refOf(system, target);

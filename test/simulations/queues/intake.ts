@@ -62,6 +62,8 @@ class IntakeModel implements Model<Member> {
 
   expectsLog(text: string): boolean {
     if (text.includes('were not delivered')) this.#pollerWarnings++;
+    // A begin whose outcome was unknown is staged, and may then find its own run.
+    if (/message to a run was dropped.*ID_CONFLICT/.test(text)) return true;
     return /conflicting id|failed on request|defaults|Calls are waiting|still reading earlier/.test(text);
   }
 
