@@ -10,7 +10,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'cluster-snapshot': 40,
   commit: 500,
   // These seeds must catch the known mutations in scripts/sim-mutants.
-  deployment: 20,
+  deployment: 30,
   'deployment:postgres': 2,
   dht: 60,
   'dht:client': 100,
