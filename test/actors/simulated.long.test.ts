@@ -112,10 +112,13 @@ describe('a node that exits', () => {
     const keeper = await system.spawn(Relay, undefined, { node: 'main' });
     const relay = await system.spawn(Relay, undefined, { node: 'n1' });
     relay.tell.passAndEnd({ to: keeper, item: 'last words' });
-    while (sum(system, 'deadLostWithNode') < 2) await sleep(10);
-    return [await keeper.ask.kept(), sum(system, 'deadLostWithNode')];
+    // A thread may publish a message before its handler returns. The message that crashed the node is always lost.
+    const accounted = async () => (await keeper.ask.kept()).length + sum(system, 'deadLostWithNode');
+    while ((await accounted()) < 2) await sleep(10);
+    await system.whenUp('n1');
+    return await accounted();
   };
-  same('loses the messages sent by the handler that crashed it', 'unbegun', lastWords, [[], 2]);
+  same('delivers a message of the handler that crashed it, or counts it as lost', 'unbegun', lastWords, 2);
 });
 
 describe('a node that hangs', () => {
