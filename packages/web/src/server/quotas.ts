@@ -31,27 +31,33 @@ class Usage {
     return this.#byUser.get(userId) ?? 0;
   }
 
-  add(userId: string, amount: number): void {
+  /** Returns the user's new amount. */
+  add(userId: string, amount: number): number {
     const own = this.of(userId) + amount;
     assert(own >= 0, 'a user to release no more than was taken');
     this.total += amount;
     if (own === 0) this.#byUser.delete(userId);
     else this.#byUser.set(userId, own);
+    return own;
   }
 }
 
 export class BufferedBytes {
+  /** The bytes that are counted again for each further follower of a log, but are in memory once. */
+  shared = 0;
   onExceeded: () => void = () => {};
   readonly #usage = new Usage();
 
   /** The share of the user's budget or of the gateway's that is in use, whichever is larger. */
-  load(userId: string): number {
-    return Math.max(this.#usage.of(userId) / BUFFERED_MAX.user, this.#usage.total / BUFFERED_MAX.total);
+  load(userId: string, own: number = this.#usage.of(userId)): number {
+    return Math.max(own / BUFFERED_MAX.user, (this.#usage.total - this.shared) / BUFFERED_MAX.total);
   }
 
-  add(userId: string, bytes: number): void {
-    this.#usage.add(userId, bytes);
-    if (bytes > 0 && this.load(userId) > 1) this.onExceeded();
+  /** Returns the new load. */
+  add(userId: string, bytes: number): number {
+    const load = this.load(userId, this.#usage.add(userId, bytes));
+    if (bytes > 0 && load > 1) this.onExceeded();
+    return load;
   }
 }
 

@@ -23,6 +23,8 @@ export interface Serialized {
   readonly cursor: string | undefined;
   /** The last two elements of a `SessionUpdate`, as JSON. */
   readonly text: string;
+  /** The outboxes that keep it. */
+  holders: number;
 }
 
 export interface Sink {
@@ -43,6 +45,7 @@ export function serialize({ value, error, cursor: given, replaces, isDone, mustC
   const cursor = replaces ? hash('sha256', json, 'base64url').slice(0, 22) : given;
   return {
     cursor,
+    holders: 0,
     text: `${json},${JSON.stringify({ cursor, replaces, isDone, mustConfirm, isError: error && true })}`,
   };
 }

@@ -4,30 +4,30 @@ import { assert } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Failure } from '../contract.ts';
 import type { BufferedBytes } from '../server/quotas.ts';
+import type { Serialized } from '../server/source.ts';
+import type { Permission } from './permission.ts';
 
 /** A session's streams wait while the client has not confirmed this many characters of updates. */
 export const WINDOW: Threshold = threshold('web.outbox.window', 2 ** 19, [256, 2_048]);
 /** Above this percentage of the budget, a session has a small window, and ends its link to get a confirmation. */
 const TIGHT_PERCENT = threshold('web.outbox.tightPercent', 50, [0]);
 const TIGHT_WINDOW = threshold('web.outbox.tightWindow', 2 ** 13, [256]);
-/** The share of the budget that an update takes once its text has been dropped. */
-const DROPPED_BYTES = 64;
+/** The share of the budget that an update takes if its text is shared or has been dropped. */
+const UPDATE_BYTES = 64;
 
 export interface Update {
   readonly id: number;
-  /** Empty once it has been dropped. */
-  text: string;
-  /** Whether it is a value of a stream, which needs a permission. */
-  isValue: boolean;
-  readonly cursor: string | undefined;
+  /** Its text is empty once it has been dropped. */
+  content: Serialized;
+  /** Set for the value of a stream. */
+  permission: Permission | undefined;
 }
 
 interface Owner {
   readonly userId: string;
   /** Whether the session has nothing left to send. */
   readonly isIdle: boolean;
-  /** Whether the link may carry the values of this stream. */
-  maySend(id: number): boolean;
+  readonly grantor: string;
 }
 
 /** A message as JSON, and whether it is the link's last. */
@@ -82,23 +82,25 @@ export class Outbox {
     return Number.isInteger(received) && received >= this.#confirmed && received <= this.lastSerial;
   }
 
-  push(id: number, text: string, isValue = false, cursor: string | undefined = undefined): void {
-    this.#updates.push({ id, text, isValue, cursor });
-    this.size += text.length;
-    this.charge(text.length);
-    this.#isTight ||= this.#exceedsShare();
+  push(id: number, content: Serialized, permission?: Permission): void {
+    const { length } = content.text;
+    this.#updates.push({ id, content, permission });
+    this.size += length;
+    if (this.#budget !== undefined && content.holders++ > 0) this.#budget.shared += length - UPDATE_BYTES;
+    if (this.#exceedsShare(this.charge(length))) this.#isTight = true;
     this.wake();
   }
 
-  /** Counts bytes towards the budget, or releases them. */
-  charge(bytes: number): void {
+  /** Counts bytes towards the budget, or releases them. Returns the budget's load. */
+  charge(bytes: number): number {
     this.#charged += bytes;
     assert(this.#charged >= this.size, 'every update to count towards the budget');
-    this.#budget?.add(this.#owner.userId, bytes);
+    return this.#budget?.add(this.#owner.userId, bytes) ?? 0;
   }
 
   /** Leaves the budget, because the session has ended. */
   release(): void {
+    for (const { content } of this.#updates) this.#unshare(content);
     this.#budget?.add(this.#owner.userId, -this.#charged);
     this.#budget = undefined;
   }
@@ -106,10 +108,9 @@ export class Outbox {
   /** Drops the text of these streams' values. Their serials and cursors stay. */
   drop(isAffected: (id: number) => boolean): void {
     for (const update of this.#updates) {
-      if (!update.isValue || update.text === '' || !isAffected(update.id)) continue;
-      this.size -= update.text.length;
-      this.charge(DROPPED_BYTES - update.text.length);
-      update.text = '';
+      if (update.permission === undefined || !isAffected(update.id)) continue;
+      this.charge(UPDATE_BYTES - this.#remove(update.content));
+      update.content = { cursor: update.content.cursor, holders: 1, text: '' };
     }
     this.wake();
   }
@@ -118,15 +119,14 @@ export class Outbox {
   attach(received: number): Record<'confirmed' | 'missed', readonly Update[]> {
     assert(this.canContinue(received), 'a link to continue without a gap', { received });
     const confirmed = this.#updates.splice(0, received - this.#confirmed);
-    for (const { text } of confirmed) this.size -= text.length;
-    this.charge(-confirmed.reduce((bytes, { text }) => bytes + (text.length || DROPPED_BYTES), 0));
+    const load = this.charge(confirmed.reduce((bytes, { content }) => bytes - this.#remove(content), 0));
     assert(this.#updates.length > 0 || this.size === 0, 'an empty outbox to have no size', { size: this.size });
-    const missed = this.#updates.filter(({ isValue, text }) => isValue && text === '');
-    for (const update of missed) update.isValue = false;
+    const missed = this.#updates.filter(({ permission, content }) => permission !== undefined && content.text === '');
+    for (const update of missed) update.permission = undefined;
     this.#confirmed = this.#read = received;
     this.link++;
     this.#ending = undefined;
-    this.#isTight = this.#exceedsShare();
+    this.#isTight = this.#exceedsShare(load);
     this.wake();
     return { confirmed, missed };
   }
@@ -150,25 +150,38 @@ export class Outbox {
     else deliver(this.#take(link));
   }
 
-  #exceedsShare(): boolean {
-    return this.size >= TIGHT_WINDOW.value && 100 * (this.#budget?.load(this.#owner.userId) ?? 0) > TIGHT_PERCENT.value;
+  /** Returns the bytes that were charged for it. */
+  #remove(content: Serialized): number {
+    this.size -= content.text.length;
+    this.#unshare(content);
+    return content.text.length || UPDATE_BYTES;
+  }
+
+  #unshare(content: Serialized): void {
+    if (this.#budget !== undefined && --content.holders > 0) this.#budget.shared -= content.text.length - UPDATE_BYTES;
+  }
+
+  #exceedsShare(load: number): boolean {
+    return 100 * load > TIGHT_PERCENT.value && this.size >= TIGHT_WINDOW.value;
   }
 
   /** Returns the link's next update, unless that waits for its stream's check. */
   #next(): Update | undefined {
     const update = this.#updates[this.#read - this.#confirmed];
-    return update?.isValue && update.text !== '' && !this.#owner.maySend(update.id) ? undefined : update;
+    return update?.permission?.isGranted(this.#owner.grantor) === false && update.content.text !== ''
+      ? undefined
+      : update;
   }
 
   #take(link: number): Batch {
     if (link !== this.link) return REPLACED;
-    const updates: string[] = [];
+    let updates = '';
     for (let update = this.#next(); update !== undefined; update = this.#next()) {
       this.#read++;
-      if (update.text !== '') updates.push(`[${this.#read},${update.id},${update.text}]`);
+      if (update.content.text !== '') updates += `${updates && ','}[${this.#read},${update.id},${update.content.text}]`;
     }
     if (this.#owner.isIdle || (this.#isTight && this.#read === this.lastSerial)) this.end();
     const ending = this.#ending === undefined ? '' : `,${this.#ending}`;
-    return [`{"updates":[${updates.join()}]${ending}}`, this.hasEnded];
+    return [`{"updates":[${updates}]${ending}}`, this.hasEnded];
   }
 }

@@ -14,15 +14,19 @@ type Check =
 
 export class Permission {
   readonly #checks = new Map<string, Check>();
+  /** The last grantor, which saves a lookup for each value. */
+  #latest: string | undefined = undefined;
+  #isFinal = false;
 
   isGranted(grantor: string): boolean {
-    return this.#checks.get(grantor)?.phase === 'granted';
+    return grantor === this.#latest || this.#isFinal || this.#checks.get(grantor)?.phase === 'granted';
   }
 
   /** A check that has passed its deadline does not count, because its replica may be gone. */
   phase(grantor: string, now: number): 'unchecked' | 'checking' | 'granted' {
+    if (this.isGranted(grantor)) return 'granted';
     const check = this.#checks.get(grantor);
-    return check === undefined || (check.phase === 'checking' && now > check.deadline) ? 'unchecked' : check.phase;
+    return check?.phase === 'checking' && now <= check.deadline ? 'checking' : 'unchecked';
   }
 
   beginCheck(grantor: string, link: number, deadline: number): void {
@@ -38,10 +42,16 @@ export class Permission {
 
   grant(grantor: string): void {
     assert(this.#checks.get(grantor)?.phase === 'checking', 'a check before a grant', { grantor });
-    this.#checks.set(grantor, { phase: 'granted' });
+    this.#checks.set((this.#latest = grantor), { phase: 'granted' });
+  }
+
+  /** Called when the operation ends. The values that it has been allowed to send need no further check. */
+  finish(): void {
+    this.#isFinal = true;
   }
 
   revoke(): void {
     this.#checks.clear();
+    this.#latest = undefined;
   }
 }

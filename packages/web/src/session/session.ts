@@ -87,7 +87,7 @@ export class Session {
   readonly #unconfirmed = new Map<number, { readonly serial: number; readonly resolve: () => void }>();
   readonly outbox: Outbox;
   /** The grantor that carries the link. See `Permission`. */
-  #grantor = '';
+  grantor = '';
   /** Whether the last link was lost, and not ended on purpose. */
   #isCut = false;
   #serial = 0;
@@ -111,10 +111,6 @@ export class Session {
     return this.#entries.size === 0;
   }
 
-  maySend(id: number): boolean {
-    return this.#entries.get(id)?.permission.isGranted(this.#grantor) ?? true;
-  }
-
   /** Whether the session can continue from this frame. A browser or a proxy may send the last frame again. */
   canAttach({ serial, received }: Frame<string>): boolean {
     return !this.#isClosing && serial >= this.#serial && this.outbox.canContinue(received);
@@ -125,7 +121,7 @@ export class Session {
     const { host, limits } = this.#surroundings;
     const { outbox } = this;
     const now = (this.#usedAt = host.now());
-    this.#grantor = grantor;
+    this.grantor = grantor;
     if (frame.isResumed || this.#isCut)
       for (const entry of this.#entries.values()) if (!isRunningCall(entry)) revoke(entry);
     this.#isCut = false;
@@ -210,9 +206,9 @@ export class Session {
     const isExact = isResumed && serial > this.#serial;
     const { confirmed, missed } = this.outbox.attach(received);
     this.#serial = serial;
-    for (const { id, isValue, cursor } of confirmed) {
+    for (const { id, permission, content } of confirmed) {
       const entry = this.#entries.get(id);
-      if (entry !== undefined && isValue) entry.cursor = cursor;
+      if (entry !== undefined && permission !== undefined) entry.cursor = content.cursor;
     }
     for (const { id } of isExact ? [] : missed) {
       const entry = this.#entries.get(id);
@@ -342,7 +338,7 @@ export class Session {
       entry.cursor = serialized.cursor ?? entry.cursor;
       entry.isResumable = !route.isLive;
       if (entry.isResumable && this.#isCut) entry.controller.abort();
-      return void this.outbox.push(id, serialized.text);
+      return void this.outbox.push(id, serialized);
     };
     for (; this.#entries.has(id); entry.controller = new AbortController()) {
       const { signal } = entry.controller;
@@ -353,7 +349,10 @@ export class Session {
       cancelTimer();
       onSent();
       // A stream ends only on an open link, because the next link must still check the values that it has buffered.
-      while (this.#entries.has(id) && !(this.maySend(id) && (signal.aborted ? !this.#isCut : !this.outbox.hasEnded)))
+      while (
+        this.#entries.has(id) &&
+        !(entry.permission.isGranted(this.grantor) && (signal.aborted ? !this.#isCut : !this.outbox.hasEnded))
+      )
         await this.#nextChange();
       if (!signal.aborted) this.#finish(entry, last);
     }
@@ -363,9 +362,9 @@ export class Session {
   #pushValue(entry: Entry, value: Serialized): Promise<void> | undefined {
     const { id } = entry.operation;
     if (entry.controller.signal.aborted) return undefined;
-    assert(this.#entries.has(id) && !(entry.isResumable && this.#isCut), 'no value from a stream that was stopped');
+    assert(!(entry.isResumable && this.#isCut), 'no value of a view or log for an absent client');
     if (this.#mustWait(entry)) return this.#pushLater(entry, value);
-    return void this.outbox.push(id, value.text, true, value.cursor);
+    return void this.outbox.push(id, value, entry.permission);
   }
 
   async #pushLater(entry: Entry, value: Serialized): Promise<void> {
@@ -376,7 +375,7 @@ export class Session {
   }
 
   #mustWait({ isPaused, permission }: Entry): boolean {
-    return isPaused || this.outbox.isFull || !permission.isGranted(this.#grantor);
+    return isPaused || this.outbox.isFull || !permission.isGranted(this.grantor);
   }
 
   /** One replica's denial outweighs the grants of others. */
@@ -388,14 +387,15 @@ export class Session {
   /** Ends an entry, with its last update if it has one. */
   #finish(entry: Entry, last: Item | undefined): void {
     const { id, verb, group, name } = entry.operation;
-    if (isStream(entry) && !this.maySend(id)) this.outbox.drop((each) => each === id);
+    if (isStream(entry) && !entry.permission.isGranted(this.grantor)) this.outbox.drop((each) => each === id);
+    entry.permission.finish();
     if (!this.#entries.delete(id)) return;
     const flags =
       verb === 'ask' && last?.error !== undefined && !entry.controller.signal.aborted ? MUST_CONFIRM : undefined;
     try {
-      if (last !== undefined) this.outbox.push(id, serialize({ ...last, ...flags }).text);
+      if (last !== undefined) this.outbox.push(id, serialize({ ...last, ...flags }));
     } catch (error) {
-      this.outbox.push(id, serialize({ error: this.#failure(error, `${group}.${name}`), ...flags }).text);
+      this.outbox.push(id, serialize({ error: this.#failure(error, `${group}.${name}`), ...flags }));
     }
     if (flags !== undefined)
       entry.confirmed = new Promise((resolve) =>
@@ -431,7 +431,7 @@ export class Session {
   }
 
   #grantorOf(entry: Entry): string {
-    return isStream(entry) ? this.#grantor : ANY_GRANTOR;
+    return isStream(entry) ? this.grantor : ANY_GRANTOR;
   }
 
   #unchecked(now: number): Entry[] {
