@@ -1,7 +1,7 @@
 import { allowInspector, inspect } from 'troupe/inspector';
 import { expect, it } from 'vitest';
-import { Abd } from '../../examples/protocols/abd.ts';
 import { clientOf } from '../inspector/fixtures/client.ts';
+import { Abd } from '../inspector/fixtures/services.ts';
 import { eventually, newCluster, onEachBroker } from './fixtures/systems.ts';
 
 onEachBroker('an isolation in a cluster', (servers) => {

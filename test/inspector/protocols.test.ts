@@ -1,9 +1,8 @@
 import { inspect } from 'troupe/inspector';
 import { generateKeys } from 'troupe/pbft';
 import { expect, it } from 'vitest';
-import { Abd } from '../../examples/protocols/abd.ts';
 import { type Client, clientOf, inspected } from './fixtures/client.ts';
-import { Holder, Tickets } from './fixtures/services.ts';
+import { Abd, Holder, Tickets } from './fixtures/services.ts';
 
 const CURRENT = { defaults: '0.4' } as const;
 const PLACED = { nodes: { a: 'main', b: 'main', c: 'main' }, storage: 'memory' } as const;
