@@ -40,9 +40,10 @@ export const hasIntake = (kernel: BareKernel): boolean =>
 export function prepareIntakes(
   kernel: BareKernel,
   types: readonly string[],
-  initial: { readonly version: number; readonly state: unknown },
+  version: number,
+  state: unknown,
 ): Promise<void> {
-  const fields = { ...initial, state: encodeValue('state', initial.state), reminders: [], requests: [] };
+  const fields = { version, state: encodeValue('state', state), reminders: [], requests: [] };
   const recordOf = (type: string): Uint8Array => encodeRecord(type, { ...fields, extras: { hasItems: true } }).slice();
   const queues = types.map((type) => ({ type, shard: shardOf(type, ''), record: recordOf(type) }));
   return callStaging(kernel, 'queue', 'prepare', queues);

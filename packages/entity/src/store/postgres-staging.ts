@@ -4,7 +4,7 @@ import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
 import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { bytes, DIRECT, Intake } from './postgres-intake.ts';
+import { bytes, DIRECT, type Intake } from './postgres-intake.ts';
 import { SERVER, type ServerWatch } from './postgres-server.ts';
 import { prepareTables, type Query } from './postgres-tables.ts';
 import { textBytes } from './text-bytes.ts';
@@ -64,8 +64,6 @@ export interface StagedRows {
 export interface Staging extends StagedRows {
   readonly target: StagingTarget;
   intake?: Intake;
-  /** Called once the tables of collections have been opened. */
-  addIntake(query: Query): void;
   /** Commits a row on the store's own connection. */
   insert(row: NewStagedRow): Promise<void>;
   /** Like `insert`, unless a message of this kind is staged for the same entity. It then resolves with that message. */
@@ -99,10 +97,6 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
   };
   const staging: Staging = {
     target: { ...target },
-    addIntake(own) {
-      staging.intake = new Intake(own, prefix);
-      staging.target.hasIntake = true;
-    },
     async insert(row) {
       await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
     },

@@ -19,6 +19,7 @@ import {
 } from './entity-store.ts';
 import { available, storeError } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
+import { Intake } from './postgres-intake.ts';
 import { openPresence } from './postgres-presence.ts';
 import { ServerWatch } from './postgres-server.ts';
 import { openStaging } from './postgres-staging.ts';
@@ -105,7 +106,7 @@ export async function postgresStore(
       log.warn({ err }, message);
       return store;
     }
-    staging?.addIntake(db.query);
+    if (staging) [staging.intake, staging.target.hasIntake] = [new Intake(db.query, table), true];
     return { ...store, ...itemReads(db), ...itemWrites(db, log) };
   } catch (error) {
     await connections.close();

@@ -10,7 +10,6 @@ import {
   noteKey,
   noteOf,
   prepareIntakes,
-  waitsForHost,
   whileHosted,
 } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
@@ -59,8 +58,7 @@ interface Found {
 
 /** Creates the stored form of queues on PostgreSQL. */
 export async function prepareQueues(kernel: BareKernel, types: readonly string[]): Promise<void> {
-  const initial = { version: FORMAT_VERSION, state: newState() };
-  if (hasIntake(kernel)) await prepareIntakes(kernel, types, initial);
+  if (hasIntake(kernel)) await prepareIntakes(kernel, types, FORMAT_VERSION, newState());
 }
 
 export class IntakeClient {
@@ -68,9 +66,9 @@ export class IntakeClient {
   /** Set once this thread has seen the definition. Reading the counts without a host needs it. */
   settings: Settings | undefined = undefined;
   private readonly lifetime: Lifetime;
-  private readonly kernel: BareKernel;
+  readonly kernel: BareKernel;
   private readonly name: string;
-  private readonly type: string;
+  readonly type: string;
   private known: Known | undefined = undefined;
   /** The last position that this client has appended, and the last that the owner is known to have taken. */
   private appended = 0;
@@ -92,11 +90,6 @@ export class IntakeClient {
   /** Whether a message of this client may still be in the intake. */
   get isAhead(): boolean {
     return this.appended > this.taken;
-  }
-
-  /** See `waitsForHost`. */
-  waitsForHost(): boolean {
-    return waitsForHost(this.kernel, 'queue', this.type);
   }
 
   /** See `whileHosted`. */

@@ -5,6 +5,7 @@
  * promise this wait for the owner.
  */
 
+import { waitsForHost } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   createError,
@@ -128,7 +129,7 @@ export class Producer {
         return { results: [], fullLane: undefined };
       return await ref.ask.add(messages, { timeout, ...(signal && { signal }) });
     };
-    if (intake.waitsForHost()) return await add();
+    if (waitsForHost(intake.kernel, 'queue', intake.type)) return await add();
     const admitted =
       (await intake.append(settings, messages)) ??
       (await intake.whileHosted(add))?.value ??
