@@ -46,6 +46,8 @@ export function checkErrorCodes(codes: readonly ErrorCode[], sources: readonly S
     listed.set(code, first ?? entry);
     if (!/\S{3,}.*[.!]$/s.test(meaning))
       findings.push({ path, problem: `expected a sentence for ${code}, got "${meaning}"` });
+    // A released code stays listed, because programs may still name it.
+    if (meaning.startsWith('Deprecated.') && !thrown.has(code)) continue;
     if (!thrown.has(code)) findings.push({ path, problem: `lists ${code}, which nothing throws` });
     if (!tested.has(code)) findings.push({ path, problem: `lists ${code}, which no test shows` });
   }
