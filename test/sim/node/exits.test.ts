@@ -1,3 +1,4 @@
+import childProcess from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { NO_BROKER_FAULTS, type ProcessSimulation, RandomChooser, runProcesses } from 'troupe/sim';
@@ -63,6 +64,13 @@ it.each<[string, () => unknown, number[]]>([
     CURRENT,
   );
   expect([codes, exits.length]).toEqual([expected, 1]);
+});
+
+it("reports an 'exit' listener that cannot be simulated, and does not fail the run", async () => {
+  const a = () => void process.on('SIGTERM', () => process.exit()).on('exit', () => childProcess.execSync('exit'));
+  const { evidence } = await passes({ a }, (world) => world.restart('a'), CURRENT);
+  expect(evidence?.errors).toEqual({});
+  expect(Object.keys(evidence?.caveats ?? {})).toEqual([expect.stringMatching(/'exit' listener.*execSync/)]);
 });
 
 it('does not repeat the names of temporary directories', async () => {

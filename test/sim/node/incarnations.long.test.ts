@@ -33,11 +33,12 @@ it('gives each incarnation its own process object, and the modules on its disk',
         await world.whenUp('a');
         await world.restart('a');
         await world.start('b');
-        assert.deepEqual(await world.call('a', ({ seen }) => seen), [1, true, 'new', 'new', 'new', 'MODULE_NOT_FOUND']);
-        assert.deepEqual(await world.call('b', ({ seen }) => seen), [1, true, 'real', 'real', 'MODULE_NOT_FOUND', 'real']);
+        assert.deepEqual(await world.call('a', ({ seen }) => seen), [1, false, 'new', 'new', 'new', 'MODULE_NOT_FOUND']);
+        assert.deepEqual(await world.call('b', ({ seen }) => seen), [1, false, 'real', 'real', 'MODULE_NOT_FOUND', 'real']);
       }
       export default { name: 'restart', defaults: '0.4', faults: false, processes: { a: main, b: main }, run };`,
   });
   const { stdout, stderr } = troupeSim(folder, ['--seeds=2']);
   expect(stdout + stderr).toContain('No violation');
+  expect(stdout + stderr).toContain('process.argv[1] does not name the loaded file');
 }, 180_000);

@@ -12,11 +12,15 @@ import type { RegistryScope } from '@troupe/protocol/internal';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import type { FileTree } from '../disk/file-tree.ts';
 import { simError } from '../errors.ts';
+import { countIn } from '../evidence.ts';
 import type { AnyFunction } from '../guards/guards.ts';
-import { hasOwnProcess } from '../guards/process-object.ts';
 import type { Incarnation } from '../processes/incarnation.ts';
 import { ModuleSources, type Source, type Target } from './module-source.ts';
 import { readWritten, resolveWritten } from './written-modules.ts';
+
+/** Setting it would start a module twice in the simulations that call the module's start function. */
+const ARGV_CAVEAT =
+  'process.argv[1] does not name the loaded file. To detect the entry point, use import.meta.main or require.main.';
 
 const sources = new ModuleSources(importOnRunningThread);
 
@@ -94,7 +98,6 @@ export class ThreadModules implements RegistryScope {
   /** Evaluates a module as the entry point of the process, and returns its exports. */
   async runEntry(url: string): Promise<object> {
     this.entry = this.host.cluster.loop.unguarded(() => sources.resolve('import', url, url)).url;
-    if (hasOwnProcess()) process.argv = [process.execPath, fileURLToPath(this.entry), ...process.argv.slice(2)];
     return (await this.import(url)).namespace;
   }
 
@@ -136,20 +139,26 @@ export class ThreadModules implements RegistryScope {
     }
     this.onLoad(url);
     const source = this.written(url, 'ERR_MODULE_NOT_FOUND') ?? (await sources.load(url));
-    const { wrapper } = source;
+    const { wrapper, text } = source;
+    if (url === this.entry && text.includes('argv[1]'))
+      countIn(this.incarnation.environment.evidence.caveats, ARGV_CAVEAT);
     if (wrapper !== undefined)
       return synthetic(url, ['default', ...sources.exportNames(url, source)], (name) =>
         name === 'default' ? this.runCommonJs(url, wrapper) : Object(this.runCommonJs(url, wrapper))[name],
       );
-    return new vm.SourceTextModule(source.text, {
+    return new vm.SourceTextModule(text, {
       identifier: url,
       initializeImportMeta: metaInitializer(url, url === this.entry),
       importModuleDynamically: importOnRunningThread,
     });
   }
 
+  private get incarnation(): Incarnation {
+    return this.host.cluster.options.process as Incarnation;
+  }
+
   private get files(): FileTree {
-    return (this.host.cluster.options.process as Incarnation).disk.files;
+    return this.incarnation.disk.files;
   }
 
   private written(url: string, codeIfDeleted: string): Source | undefined {

@@ -350,9 +350,13 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
   private emitExit(code: number): void {
     if (this.isExiting || !this.main.isAlive) return;
     this.isExiting = true;
+    const { loop, evidence } = this.environment;
+    // signal-exit wraps `process.emit` instead of listening.
+    const emit = () => (hasOwnProcess() ? process.emit('exit', code) : this.events.emit('exit', code));
     try {
-      // signal-exit wraps `process.emit` instead of listening.
-      context.run(this, () => (hasOwnProcess() ? process.emit('exit', code) : this.events.emit('exit', code)));
+      // Release 0.4 ran no listeners, so its simulations may have some that cannot be simulated.
+      const blocked = loop.tolerate(() => context.run(this, emit));
+      if (blocked !== undefined) countIn(evidence.caveats, `An 'exit' listener was interrupted. ${errorText(blocked)}`);
     } catch (error) {
       this.exit('failed', error);
     }

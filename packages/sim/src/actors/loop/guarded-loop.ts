@@ -71,6 +71,19 @@ export class GuardedLoop extends EventLoop {
     this.failure ??= { error };
   }
 
+  /** Runs `code`. If that would fail the run, returns the error instead. The guards still block the call. */
+  tolerate(code: () => void): unknown {
+    const before = this.failure;
+    try {
+      code();
+    } catch (error) {
+      if (this.failure === before) throw error;
+    }
+    const after = this.failure;
+    this.failure = before;
+    return after === before ? undefined : after?.error;
+  }
+
   /** Fails the run because `subject` ran outside any event. */
   escaped(subject: string): void {
     this.fail(
