@@ -3,6 +3,7 @@
 import type { Context } from '../api/context.ts';
 import { Monitor } from '../health/monitor.ts';
 
+/** The current problems of one member, at most one for each topic. */
 export class CoreProblems {
   private readonly ctx: Context;
   /** By topic: removes the problem from the health report. */

@@ -13,6 +13,7 @@ import { encodeValue } from './values.ts';
 
 const FORMAT = 1;
 
+/** A job, begin or event as the staging table stores it. */
 export type StagedMessage = readonly [
   format: number,
   key: string,
@@ -30,6 +31,7 @@ export function messageOfStaged([format, , , payload]: StagedMessage): unknown {
   return payload;
 }
 
+/** Returns the key of the item that holds a deduplication id while its job is in the intake. */
 export const noteKey = (deduplicationId: string): string => `#j/${deduplicationId}`;
 
 /** The value of a note is a string with the digest and the id. The database fills in the id, which ends the encoding. */

@@ -60,6 +60,7 @@ export function expectItems(ctx: EntityContext): boolean {
 export const orderHookOf = (kernel: BareKernel, type: string): EntityType['hooks']['orderOf'] =>
   partOf(kernel, ShardHost, namespaceOf(type)).types.get(type)?.hooks.orderOf;
 
+/** Calls an entity by its type and key, without a ref. */
 export async function askEntity<T>(
   kernel: BareKernel,
   call: Omit<Request, 'requestId' | 'timeout'> & Partial<Request>,

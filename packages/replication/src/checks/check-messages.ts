@@ -39,6 +39,7 @@ export interface Verdict {
   readonly hasMajority: boolean;
 }
 
+/** A request to the checks that run beside a member's core. */
 export type CheckRequest =
   | { readonly kind: 'list-problems' }
   | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
