@@ -169,6 +169,7 @@ export class FileSystem {
 
   /** Injects the disk's faults. The rest of an event in which the process has exited changes nothing either. */
   mayFail(needsSpace: boolean): void {
+    if (this.process.environment.interruption?.isRetrying === true) return;
     const fault =
       this.process.main.isAlive && !this.isInterrupted() ? this.process.disk.writeFault(needsSpace) : 'failed';
     if (fault !== undefined) throw systemError(fault === 'full' ? 'ENOSPC' : 'EIO');

@@ -32,6 +32,7 @@ const HARMLESS = /^([A-Z]|getFormatOfExtensionlessFile$|legacyMainResolve$)/;
 /** The results of the calls that never throw. */
 const ON_ERROR: Readonly<Record<string, unknown>> = { existsSync: false, internalModuleStat: -constants.errno.ENOENT };
 
+const { O_CREAT, O_RDWR } = fs.constants;
 const systems = new WeakMap<Incarnation, FileSystem>();
 /** The thread that opened each real descriptor asynchronously. */
 const owners = new Map<number, SimThread>();
@@ -157,13 +158,34 @@ function perform({ node, thread, original }: Call, name: string, args: unknown[]
       simError('TROUPE_SIM_ESCAPE', `Cannot call fs.${name} on ${target} in a simulated run. ${advice}.${remedy}`),
     );
   }
+  return interruptibly(node, process, { name, args, isSync, simulated, readReal: isRead ? original : undefined });
+}
+
+interface DiskCall {
+  readonly name: string;
+  readonly args: unknown[];
+  readonly isSync: boolean;
+  readonly simulated: SystemCall;
+  /** Set only for a read. Serves the call if its path leads to a real file. */
+  readonly readReal: AnyFunction | undefined;
+}
+
+function interruptibly(node: Call['node'], process: Incarnation, call: DiskCall): unknown {
+  const { name, isSync, readReal } = call;
   const files = systems.get(process) ?? new FileSystem(process);
   systems.set(process, files);
+  const interruption = readReal === undefined ? node.environment.interruption : undefined;
+  if (interruption !== undefined) interruption.changes++;
   let interrupt: (() => void) | undefined;
   files.isInterrupted = () => isSync && (interrupt = node.environment.drawInterruption(process.name)) !== undefined;
   try {
-    return node.unguarded(() => onDisk(files, name, args, simulated, isRead ? original : undefined));
+    return node.unguarded(() => onDisk(files, call));
   } catch (error) {
+    // The loop must end even if the kill left a lock file or lost a directory. The run's disk no longer matters.
+    if (interruption?.isRetrying === true) {
+      if (name !== 'open') return undefined;
+      return node.unguarded(() => onDisk(files, { ...call, args: [files.nextSuffix(), O_CREAT | O_RDWR, 0o600] }));
+    }
     if (interrupt === undefined) throw error;
     const text = `interrupted in fs.${name.replace(/Utf8|Buffers?|String|Sync/, '')}Sync`;
     node.environment.world.tracer?.tell(text);
@@ -172,14 +194,7 @@ function perform({ node, thread, original }: Call, name: string, args: unknown[]
   }
 }
 
-/** @param readReal Serves the call if its path leads to a real file. */
-function onDisk(
-  files: FileSystem,
-  name: string,
-  args: unknown[],
-  simulated: SystemCall,
-  readReal?: AnyFunction,
-): unknown {
+function onDisk(files: FileSystem, { name, args, simulated, readReal }: DiskCall): unknown {
   const path = typeof args[0] === 'number' ? undefined : textOf(args[0] as Path);
   try {
     const keepsLink = name === 'lstat' || name === 'readlink';

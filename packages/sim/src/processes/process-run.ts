@@ -12,7 +12,7 @@ import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { SimBroker } from '../broker/sim-broker.ts';
 import type { Chooser } from '../choices/chooser.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
-import { noEvidence } from '../evidence.ts';
+import { countIn, noEvidence } from '../evidence.ts';
 import { NO_FAULTS } from '../faults.ts';
 import { ProcessExited, redirectProcessObject } from '../guards/process-object.ts';
 import { CLIENTS, Network } from '../network/network.ts';
@@ -31,6 +31,7 @@ import { checkProcessDefinition } from './check-definition.ts';
 import { type Environment, newThreads } from './environment.ts';
 import { faultLimits } from './fault-limits.ts';
 import { runningIncarnation } from './incarnation.ts';
+import { NO_VERDICT } from './interruption.ts';
 import { Partitions } from './partitions.ts';
 import type { ProcessExit, ProcessSimulation, ProcessView } from './process-simulation.ts';
 import { RandomFaults } from './random-faults.ts';
@@ -120,6 +121,7 @@ class ProcessRun {
       databases: new Set(),
       defaults: simulation.defaults,
       drawInterruption: (process) => this.faults.drawInterruption(process),
+      interruption: undefined,
       isHealed: false,
     };
     this.environment = environment;
@@ -161,7 +163,8 @@ class ProcessRun {
       if (!this.hasProgressed) this.demandProgress();
       this.checker.close();
     } catch (error) {
-      violation = this.violation(error);
+      if (environment.interruption === undefined) violation = this.violation(error);
+      else countIn(environment.evidence.caveats, NO_VERDICT);
     } finally {
       for (const { current } of this.processes) current?.end();
       this.clients.crash();
@@ -213,6 +216,8 @@ class ProcessRun {
   }
 
   private rested(): void {
+    if (this.environment.interruption?.hasEffect === true) throw new ProcessExited(NO_VERDICT);
+    this.environment.interruption = undefined;
     const incarnation = runningIncarnation(this.loop);
     if (incarnation?.handles !== undefined) incarnation.exitIfIdle();
     // Node.js reports an unhandled rejection only when the real event loop turns.

@@ -12,6 +12,7 @@ import { outwards } from '../world/node-clock.ts';
 import type { World } from '../world/world.ts';
 import type { Environment } from './environment.ts';
 import type { FaultLimits } from './fault-limits.ts';
+import { Interruption } from './interruption.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** The minimum time between two faults, in ticks. */
@@ -42,6 +43,8 @@ export class RandomFaults {
   /** One function per active fault, which ends that fault. */
   private readonly active = new Set<() => void>();
   private readonly interruptionOdds = new Map<string, number>();
+  /** Half of the runs have no interruptions, so they reach a verdict whatever the application catches. */
+  private hasInterruptions: boolean | undefined = undefined;
 
   constructor(environment: Environment, processes: readonly SimProcess[], limits: FaultLimits, upgrades: Upgrades) {
     this.environment = environment;
@@ -89,6 +92,8 @@ export class RandomFaults {
     const process = this.processes.find((it) => it.name === name) as SimProcess;
     const othersDown = this.processes.filter((it) => it !== process && !isRunning(it)).length;
     if (this.environment.isHealed || kinds.length === 0 || othersDown >= this.downMax) return undefined;
+    this.hasInterruptions ??= this.world.choose('faults in file calls', 2) === 1;
+    if (!this.hasInterruptions) return undefined;
     const odds = this.interruptionOdds.get(name) ?? INTERRUPTION_ODDS;
     this.interruptionOdds.set(name, odds + 1);
     const kind = kinds[this.world.choose('fault in a file call', odds * kinds.length) - 1];
@@ -96,6 +101,7 @@ export class RandomFaults {
     return () => {
       this.counts[kind] = (this.counts[kind] ?? 0) + 1;
       this.takeDown(kind, process);
+      this.environment.interruption = new Interruption(this.environment.observed);
     };
   }
 
