@@ -161,6 +161,8 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
     const keys: string[] = [];
     for await (const key of entities.keys(Note)) keys.push(key);
     expect(keys).toEqual(['a', 'c']);
+    // While the entities run, the start would fail because the store is in use.
+    await entities[Symbol.asyncDispose]();
     await expect(queue.start(system, { queues: [Jobs], storage })).rejects.toThrow(/belongs to the entity service/);
   });
 
