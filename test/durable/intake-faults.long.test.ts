@@ -138,10 +138,12 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     await using web = await join('early', 'client');
     const { connectionString } = server;
     await using system = await createSystem({ ...quiet, cluster: postgres({ connectionString, name: 'early' }) });
-    await start(system, { ...DEFINITIONS, storage: { postgres: { connectionString, table: 'late' } } });
+    const host = await start(system, { ...DEFINITIONS, storage: { postgres: { connectionString, table: 'late' } } });
     const code = 'TROUPE_STORAGE_OWNER';
     await until(async () => (await web.queues.enqueue(Jobs, 'a').catch((error) => error.code)) === code);
-    await expect(web.workflows.begin(Double, 1)).rejects.toMatchObject({ code });
+    await expect(web.workflows.begin(Double, 1, { id: 'named' })).rejects.toMatchObject({ code });
+    // A run without an id needs no table of the client, and reaches the host's store.
+    expect(await host.workflows.result(Double, await web.workflows.begin(Double, 1))).toBe(2);
     await sql.query('BEGIN');
     const enqueued = web.queues.enqueue(Jobs, 'a', { transaction: sql }).finally(() => sql.query('ROLLBACK'));
     await expect(enqueued).rejects.toMatchObject({ code });

@@ -20,7 +20,9 @@ describe.skipIf(!hasNatsServer() || !hasPostgres)('a queue in a cluster (needs n
     const text = '\0\ud800';
     const enqueue = (queues: queue.Queues, index: number) =>
       queues.enqueue(Jobs, payloads[index], { orderingKey: text, deduplicationId: `${text}${index}` });
-    for (const index of payloads.keys()) await eventually(() => enqueue(index % 2 ? second : first, index));
+    const ids: number[] = [];
+    for (const index of payloads.keys())
+      ids.push((await eventually(() => enqueue(index % 2 ? second : first, index))).id);
 
     const seen: unknown[] = [];
     const limits = { concurrency: 4, grace: 0 };
@@ -33,7 +35,7 @@ describe.skipIf(!hasNatsServer() || !hasPostgres)('a queue in a cluster (needs n
     await a.drain();
     await eventually(async () => expect(await second.stats(Jobs)).toMatchObject({ depth: 0, completed: 4 }));
     expect(seen).toEqual([...payloads.slice(0, 3), ...payloads.slice(2)]);
-    expect(await second.deadLetters(Jobs)).toMatchObject([{ id: 4, attempts: 1, error: { message: text } }]);
-    expect(await enqueue(second, 0)).toEqual({ id: 1, isDuplicate: true });
+    expect(await second.deadLetters(Jobs)).toMatchObject([{ id: ids[3], attempts: 1, error: { message: text } }]);
+    expect(await enqueue(second, 0)).toEqual({ id: ids[0], isDuplicate: true });
   });
 });

@@ -17,7 +17,7 @@ const [NOT_FOUND, FINISHED] = ['TROUPE_WORKFLOW_NOT_FOUND', 'TROUPE_WORKFLOW_FIN
 
 export class WorkflowPart implements Part {
   readonly definitions: Part['definitions'] = { workflows: [Free, Limited] };
-  readonly expectedLogs: RegExp = /without reading some events|heartbeat|got -1/;
+  readonly expectedLogs: RegExp = /without reading some events|heartbeat|got -1|schedule skipped/;
   readonly operations: Part['operations'] = {
     begin: [5, (durable) => this.#begin(durable)],
     'begin again': [1, this.#onRun((durable, each) => this.#beginAgain(durable, each))],
