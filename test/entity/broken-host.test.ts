@@ -10,15 +10,14 @@ import { allUp, simulateProcesses } from '../simulate.ts';
 const spec = { init: () => ({ count: 0 }), on: { add: (state: { count: number }) => ++state.count } };
 const Common = defineEntity(import.meta, 'Common', spec);
 const Rare = defineEntity(import.meta, 'Rare', spec);
-const Added = defineEntity(import.meta, 'Added', spec);
 
 /** Only `b` lists `Rare`. Each of its writes first awaits `fault`. */
-async function hosts(ofA: (typeof Common)[], fault: () => unknown) {
+async function hosts(ofA: (typeof Common)[], fault: () => unknown, nodes: 'inline' | number = 'inline') {
   const database = await openEntityStore(undefined as never, 'memory');
   async function main({ name, sleep }: SimulatedProcess) {
     const system = await createSystem({
       defaults: '0.4',
-      nodes: 'inline',
+      nodes,
       cluster: nats({ servers: 'nats.invalid', name: 'shop', process: name }),
     });
     const travel = () => sleep(1).then(() => name === 'b' && fault());
@@ -51,15 +50,18 @@ it('keeps the calls waiting until the host has its store again', { timeout: 60_0
 
 it('gives up the shards that it was claiming again when its store hung', async () => {
   let hang: Promise<void> | undefined;
-  await simulateProcesses(await hosts([Common, Added], () => hang), async (world) => {
+  await simulateProcesses(await hosts([Common], () => hang, 1), async (world) => {
     await allUp(world);
-    await world.stop('a');
     await world.sleep(2_000);
-    hang = world.sleep(10_000);
-    // `b` needs new claims to lend `Added`.
-    await world.start('a');
+    hang = world.sleep(20_000);
+    // `b` needs new claims to move shards to its new node.
+    await world.call('b', (system) => system.addNode('added'));
+    // An earlier call could be in a save that hangs, and would have an unknown outcome.
+    await world.sleep(8_000);
     const counts = await world.call('a', (system) =>
-      Promise.all(Array.from('abcdefgh', (key) => system.entity(Common, key).ask.add(undefined, { timeout: 7_000 }))),
+      Promise.all(
+        Array.from({ length: 100 }, (_, key) => system.entity(Common, `${key}`).ask.add(undefined, { timeout: 7_000 })),
+      ),
     );
     expect(new Set(counts)).toEqual(new Set([1]));
     await hang;
