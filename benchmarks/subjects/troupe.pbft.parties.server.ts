@@ -1,4 +1,4 @@
-/** One of the other replicas of the workload `parties-256`. */
+/** One of the other replicas of the workloads `parties-*`. */
 import { serving } from '../peers/nats/processes.ts';
 import { startParty } from './troupe.pbft.parties.ts';
 

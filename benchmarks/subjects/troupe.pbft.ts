@@ -3,7 +3,7 @@
 import { createSystem, type OwnedRef } from 'troupe';
 import { attach, generateKeys, start } from 'troupe/pbft';
 import type { Bench } from '../harness/outcome.ts';
-import { commandBench, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
+import { commandBench, PARTIES_CLIENTS_LOAD, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import type { Prepare } from './subject.ts';
 import { QuickTally, Tally } from './troupe.pbft.machines.ts';
 import { parties } from './troupe.pbft.parties.ts';
@@ -11,11 +11,12 @@ import { parties } from './troupe.pbft.parties.ts';
 export const pbft: Readonly<Record<string, Prepare>> = {
   ...Object.fromEntries(PBFT_LOADS.map((load) => [load.name, () => commands(load)])),
   'parties-256': () => parties('tls'),
+  'parties-64-clients': () => parties('tls', PARTIES_CLIENTS_LOAD),
   'view-change': viewChange,
 };
 
 async function commands(load: PbftLoad): Promise<Bench> {
-  const system = await createSystem({ nodes: load.replicas, logLevel: 'error' });
+  const system = await createSystem({ defaults: '0.4', nodes: load.replicas, logLevel: 'error' });
   const nodes = system.nodes.slice(1);
   const options = { machine: Tally, keys: generateKeys({ nodes }), authentication: load.authentication };
   const handles = [await start(system, { ...options, nodes, storage: 'memory' })];
@@ -25,7 +26,7 @@ async function commands(load: PbftLoad): Promise<Bench> {
 }
 
 async function viewChange(): Promise<Bench> {
-  const system = await createSystem({ nodes: 4, logLevel: 'error' });
+  const system = await createSystem({ defaults: '0.4', nodes: 4, logLevel: 'error' });
   return {
     close: () => system[Symbol.asyncDispose](),
     async run(count) {

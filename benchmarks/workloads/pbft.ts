@@ -29,6 +29,12 @@ export const PBFT_LOADS: readonly PbftLoad[] = [
 ];
 
 export const PARTIES_LOAD: PbftLoad = { ...BASE, name: 'parties-256', authentication: 'signed' };
+export const PARTIES_CLIENTS_LOAD: PbftLoad = {
+  ...PARTIES_LOAD,
+  name: 'parties-64-clients',
+  inFlight: 64,
+  handles: 64,
+};
 
 export const VIEW_CHANGE_MILLISECONDS = 200;
 /** V8 needs thousands of rounds of agreement to compile the code that runs once per round. */
@@ -57,6 +63,13 @@ export const PBFT: readonly Workload[] = [
     about:
       'Empty signed commands to 4 replicas in memory, each in a process of its own, 256 in flight from the process of a backup.',
     warmsAfter: PARTIES_LOAD.inFlight * (WARM_ROUNDS / 4),
+    isSlow: true,
+  },
+  {
+    ...throughput(PARTIES_CLIENTS_LOAD),
+    about:
+      'Empty signed commands to 4 replicas in memory, each in a process of its own, with the default timers. 64 clients in the process of a backup each have a key, four TLS connections and one command in flight.',
+    warmsAfter: WARM_ROUNDS,
     isSlow: true,
   },
   {
