@@ -1,4 +1,3 @@
-import type { Bench } from '../harness/outcome.ts';
 import { erlangRelease, startEmulator } from '../peers/erlang/emulator.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName } from '../workloads/workload.ts';
@@ -41,10 +40,5 @@ export const subjects: readonly Subject[] = [
 
 function all(suite: SuiteName, schedulers: number, prefix: string): Readonly<Record<string, Prepare>> {
   const names = SUITES[suite].map((workload) => workload.name).filter((name) => !NO_COUNTERPART.includes(name));
-  return Object.fromEntries(names.map((name) => [name, () => bench(`${prefix}${name}`, schedulers)]));
-}
-
-async function bench(workload: string, schedulers: number): Promise<Bench> {
-  const emulator = await startEmulator(schedulers);
-  return { run: (count) => emulator.run(workload, count), close: () => emulator.close() };
+  return Object.fromEntries(names.map((name) => [name, () => startEmulator(`${prefix}${name}`, schedulers)]));
 }

@@ -11,6 +11,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   comlink: () => import('./comlink.ts'),
   piscina: () => import('./piscina.ts'),
   etcd: () => import('./etcd.ts'),
+  hashicorp: () => import('./hashicorp.ts'),
   erlang: () => import('./erlang.ts'),
   msgpackr: () => import('./msgpackr.ts'),
   JSON: () => import('./json.ts'),

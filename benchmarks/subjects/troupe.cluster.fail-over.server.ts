@@ -11,7 +11,11 @@ import { HOSTS, type Question, Visits } from './troupe.cluster.fail-over.ts';
 const KEYS = Array.from({ length: 60 }, (_, index) => `key-${index}`);
 
 const [servers, name, folder] = process.argv.slice(2) as [string, string, string];
-const system = await createSystem({ cluster: nats({ servers, name: 'bench', process: name }), logLevel: 'error' });
+const system = await createSystem({
+  defaults: '0.4',
+  cluster: nats({ servers, name: 'bench', process: name }),
+  logLevel: 'error',
+});
 const storage = { directory: join(folder, name) };
 const entities = await start(system, { entities: [Visits], processes: HOSTS, storage });
 

@@ -46,7 +46,7 @@ export const noTellEntities: Readonly<Record<string, Prepare>> = { 'transfer-256
 /** `handled` is the growth of what the accounts have received, or without tells of what they have paid. */
 async function transfers(tells: boolean): Promise<Bench> {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ logLevel: 'error' });
+  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
   await startEntities(system, { entities: [Account], storage: { directory } });
   const accounts = Array.from({ length: KEYS }, (_, index) => system.entity(Account, `key-${index}`));
   async function total(): Promise<number> {
@@ -83,7 +83,7 @@ async function transfers(tells: boolean): Promise<Bench> {
 
 async function openCounters(activeMax: number) {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ logLevel: 'error' });
+  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
   await startEntities(system, { entities: [Counter], store: { directory }, activeMax });
   return {
     /** Asks `count` times. `handled` is the number of replies that equal `expected(index of the ask)`. */

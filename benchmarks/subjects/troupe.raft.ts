@@ -23,6 +23,7 @@ export const raft: Readonly<Record<string, Prepare>> = {
   'put-durable-64': () => putsOnDisk(64),
   'put-durable-256': () => putsOnDisk(256),
   'commit-memory-256': () => commandsInMemory(256),
+  'put-memory-1': () => putsInMemory(1),
   'put-memory-256': () => putsInMemory(256),
   'read-index-64': () => reads(64),
   'fail-over': failOver,
@@ -50,7 +51,11 @@ interface Cluster {
 async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}): Promise<Cluster> {
   const { folder: directory, remove } = scratch();
   if (isOnDisk) await bootstrap({ name: 'BenchStore', nodes: NODES, directory });
-  const system = await createSystem({ nodes: NODES.map((name) => ({ name, ...node })), logLevel: 'error' });
+  const system = await createSystem({
+    defaults: '0.4',
+    nodes: NODES.map((name) => ({ name, ...node })),
+    logLevel: 'error',
+  });
   const handle = await start(system, {
     machine: BenchStore,
     nodes: NODES,
@@ -95,7 +100,8 @@ export function puts({ handle }: Pick<Cluster, 'handle'>, outstanding: number): 
 
 async function putsInMemory(outstanding: number): Promise<Bench> {
   const running = await cluster(false);
-  return settling({ ...puts(running, outstanding), close: running.close });
+  const bench = { ...puts(running, outstanding), close: running.close };
+  return outstanding === 1 ? bench : settling(bench);
 }
 
 function settling(bench: Bench): Bench {
@@ -103,7 +109,7 @@ function settling(bench: Bench): Bench {
 }
 
 async function commandsInMemory(outstanding: number): Promise<Bench> {
-  const system = await createSystem({ nodes: NODES, logLevel: 'error' });
+  const system = await createSystem({ defaults: '0.4', nodes: NODES, logLevel: 'error' });
   const handle = await start(system, { machine: BenchTally, nodes: NODES, storage: 'memory' });
   return settling({
     ...tallyBench((command) => handle.propose(command), outstanding),

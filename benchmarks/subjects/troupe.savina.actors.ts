@@ -116,7 +116,52 @@ export const Consumer = defineActor(import.meta, 'Consumer', {
   },
 });
 
-// Fibonacci
+// Fibonacci with one-way messages, as in Savina and in plain Erlang
+
+interface Call {
+  readonly n: number;
+  readonly parent: Ref<{ result(value: number): void }>;
+}
+
+export const OneWayFibonacci = defineActor(import.meta, 'OneWayFibonacci', {
+  init: () => ({ parent: undefined as Call['parent'] | undefined, first: 0 }),
+  on: {
+    async compute(state, { n, parent }: Call, ctx): Promise<void> {
+      if (n <= 2) {
+        parent.tell.result(1);
+        return ctx.stop();
+      }
+      state.parent = parent;
+      const self = ctx.self as Call['parent'];
+      (await ctx.spawn(OneWayFibonacci)).tell.compute({ n: n - 1, parent: self });
+      (await ctx.spawn(OneWayFibonacci)).tell.compute({ n: n - 2, parent: self });
+    },
+    result(state, value: number, ctx): void {
+      if (state.first === 0) state.first = value;
+      else {
+        state.parent?.tell.result(state.first + value);
+        ctx.stop();
+      }
+    },
+  },
+});
+
+/** Receives the result of a tree, and holds `take` until then. */
+export const Collector = defineActor(import.meta, 'Collector', {
+  init: () => ({ results: [] as number[] }),
+  on: {
+    result({ results }, value: number, ctx) {
+      results.push(value);
+      ctx.unstashAll();
+    },
+    take({ results }, _none: undefined, ctx) {
+      if (results.length === 0) ctx.stash();
+      return results.shift();
+    },
+  },
+});
+
+// Fibonacci with asks, as with gen_server
 
 export const Fibonacci = defineActor(import.meta, 'Fibonacci', {
   init: () => ({}),

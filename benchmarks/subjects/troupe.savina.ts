@@ -8,9 +8,11 @@ import {
   Account,
   Arbitrator,
   BoundedBuffer,
+  Collector,
   Consumer,
   fibonacci,
   Master,
+  OneWayFibonacci,
   Philosopher,
   Producer,
   Solver,
@@ -21,14 +23,19 @@ export const savina: Readonly<Record<string, Prepare>> = {
   bank: () => onTwoThreads(bank),
   philosophers: () => onTwoThreads(philosophers),
   'bounded-buffer': () => onTwoThreads(boundedBuffer),
-  fibonacci: () => onTwoThreads(fibonacciTrees),
+  fibonacci: () => onTwoThreads(oneWayTrees),
   'n-queens': () => onTwoThreads(queens),
+};
+
+/** Fibonacci as the other programs are written: with asks. */
+export const savinaWithAsks: Readonly<Record<string, Prepare>> = {
+  fibonacci: () => onTwoThreads((system) => twoTrees(() => fibonacci(system, FIBONACCI.n))),
 };
 
 type Run = Bench['run'];
 
 async function onTwoThreads(prepare: (system: System) => Run | Promise<Run>): Promise<Bench> {
-  const system = await createSystem({ nodes: 2, logLevel: 'error', askTimeout: 120_000 });
+  const system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'error', askTimeout: 120_000 });
   return { run: await prepare(system), close: () => system[Symbol.asyncDispose]() };
 }
 
@@ -78,11 +85,17 @@ async function boundedBuffer(system: System): Promise<Run> {
   };
 }
 
+async function oneWayTrees(system: System): Promise<Run> {
+  const parent = await system.spawn(Collector, undefined, { node: 'main' });
+  return twoTrees(async () => {
+    (await system.spawn(OneWayFibonacci)).tell.compute({ n: FIBONACCI.n, parent });
+    return (await parent.ask.take())!;
+  });
+}
+
 /** A tree whose result is F has F leaves, and so 2F − 1 actors. */
-function fibonacciTrees(system: System): Run {
-  return inRounds(2 * FIBONACCI.actors, async () =>
-    total(await times(2, async () => 2 * (await fibonacci(system, FIBONACCI.n)) - 1)),
-  );
+function twoTrees(tree: () => Promise<number>): Run {
+  return inRounds(2 * FIBONACCI.actors, async () => total(await times(2, async () => 2 * (await tree()) - 1)));
 }
 
 async function queens(system: System): Promise<Run> {

@@ -23,7 +23,7 @@ import { jobsInProcesses } from './troupe.queue.processes.ts';
 import { postgresJobs, queue } from './troupe.queue.ts';
 import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
-import { savina } from './troupe.savina.ts';
+import { savina, savinaWithAsks } from './troupe.savina.ts';
 import { sim } from './troupe.sim.ts';
 import { snapshot } from './troupe.snapshot.ts';
 import { packedFirstReply, start, stopOnThreads } from './troupe.start.ts';
@@ -38,7 +38,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe',
     ...installed,
-    note: 'Troupe with its default options, including value checks, bounded mailboxes and supervision',
+    note: "Troupe with `defaults: '0.4'`, including value checks, bounded mailboxes and supervision",
     suites: {
       local: local.inc,
       spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads, 'first-reply': packedFirstReply },
@@ -81,6 +81,12 @@ export const subjects: readonly Subject[] = [
     suites: { local: local.share },
   },
   { name: 'troupe:async', ...installed, note: 'with async handlers', suites: { local: local.async } },
+  {
+    name: 'troupe:ask',
+    ...installed,
+    note: 'each parent asks its children, and then stops them',
+    suites: { savina: savinaWithAsks },
+  },
   {
     name: 'troupe:listing',
     ...installed,

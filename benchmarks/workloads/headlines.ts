@@ -27,6 +27,13 @@ export const HEADLINES: readonly Headline[] = [
     peerTitle: 'Erlang',
   },
   { title: 'Savina actor programs', suite: 'savina', subjects, peer: 'erlang', peerTitle: 'Erlang' },
+  {
+    title: 'Fibonacci with asks',
+    suite: 'savina',
+    subjects: ['troupe:ask'],
+    peer: 'erlang:otp',
+    peerTitle: 'Erlang gen_server',
+  },
   { title: 'Messages between threads', suite: 'threads', subjects, peer: 'messageport', peerTitle: 'MessagePort' },
   { title: 'Tasks in a pool', suite: 'tasks', subjects, peer: 'piscina', peerTitle: 'piscina' },
   {
@@ -51,6 +58,14 @@ export const HEADLINES: readonly Headline[] = [
     peerTitle: 'DBOS',
   },
   { title: 'Raft on threads', suite: 'raft', subjects, peer: 'etcd', peerTitle: 'etcd', onlyPeerUsesSockets: true },
+  { title: 'Raft on threads', suite: 'raft', subjects, peer: 'hashicorp', peerTitle: 'hashicorp/raft' },
+  {
+    title: 'Raft on threads',
+    suite: 'raft',
+    subjects,
+    peer: 'hashicorp:packed',
+    peerTitle: 'hashicorp/raft, packed puts',
+  },
 ];
 
 /** Returns the subjects that the headlines compare on a workload, out of those that can run it. */

@@ -49,6 +49,13 @@ export const RAFT: readonly Workload[] = [
     warmsAfter: 256 * WARM_ROUNDS,
   },
   {
+    name: 'put-memory-1',
+    about: 'In-memory puts, one at a time, which shows the latency of one round of replication.',
+    results: [rate('put-memory-1', 'puts/s')],
+    count: 50_000,
+    warmsAfter: WARM_ROUNDS,
+  },
+  {
     name: 'put-memory-256',
     about:
       'In-memory puts with 256 in flight. Troupe first runs up to 1.2 million puts, so that its logs reach their steady-state size.',

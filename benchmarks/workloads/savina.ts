@@ -42,7 +42,7 @@ export const SAVINA: readonly Workload[] = [
     'fibonacci',
     'actors/s',
     6 * FIBONACCI.actors,
-    `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently.`,
+    `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently. In \`troupe\` and \`erlang\`, an actor sends its result one way and stops itself. In \`troupe:ask\` and \`erlang:otp\`, its parent asks for the result. The program of \`troupe\` has changed: up to 0.4, its figure was that of \`troupe:ask\`.`,
   ),
   workload(
     'n-queens',

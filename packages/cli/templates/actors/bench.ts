@@ -2,6 +2,7 @@ import { defineBenchmark } from 'troupe/bench';
 import { Counter } from './counter.ts';
 
 export const adds = defineBenchmark({
+  defaults: '0.4',
   operation: 'an ask to another thread',
   setup: ({ system }) => system.spawn(Counter),
   run: (counter) => counter.ask.add(1),
