@@ -6,9 +6,10 @@ import { expect, it } from 'vitest';
 const SEEDS = 12;
 
 /** Returns how many runs ended without a verdict. */
-async function abandoned(save: (problems: string[]) => unknown): Promise<number> {
+async function abandoned(save: (problems: string[], hidden: string[]) => unknown): Promise<number> {
   let count = 0;
   for (let seed = 0; seed < SEEDS; seed++) {
+    let hidden: string[] = [];
     const { violation, evidence } = await runProcesses<{ a: () => unknown }, { problems: string[]; failed: number }>(
       {
         name: 'interrupted',
@@ -16,12 +17,14 @@ async function abandoned(save: (problems: string[]) => unknown): Promise<number>
         safetyTicks: 300,
         faults: { broker: NO_BROKER_FAULTS, processes: { lengthMax: 20 } },
         observed: () => ({ problems: [], failed: 0 }),
-        processes: { a: (process) => () => save(process.observed.problems) },
+        processes: { a: (process) => () => save(process.observed.problems, hidden) },
         async run(world) {
+          hidden = [];
           while (!world.isHealed) {
             await world.call('a', (call) => call()).catch(() => world.observed.failed++);
             await world.sleep(10);
           }
+          expect(hidden).toEqual([]);
         },
         always: { 'nothing goes wrong': ({ observed }) => observed.problems[0] ?? true },
       },
@@ -36,6 +39,18 @@ async function abandoned(save: (problems: string[]) => unknown): Promise<number>
 it('gives no verdict if a dead process changes observed, and still completes other runs', async () => {
   const write = async () => fs.writeFileSync('count', '1');
   const count = await abandoned((problems) => write().catch(() => problems.push('the write failed')));
+  expect(count).toBeGreaterThan(0);
+  expect(count).toBeLessThan(SEEDS);
+});
+
+it('gives no verdict if a dead process changes a closure variable that the scenario checks', async () => {
+  const count = await abandoned((_, hidden) => {
+    try {
+      fs.writeFileSync('count', '1');
+    } catch {
+      hidden.push('the write failed');
+    }
+  });
   expect(count).toBeGreaterThan(0);
   expect(count).toBeLessThan(SEEDS);
 });

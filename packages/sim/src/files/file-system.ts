@@ -4,6 +4,7 @@ import { constants, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { DirectoryNode, FileNode, type FileTree, systemError, type TreeNode } from '../disk/file-tree.ts';
 import type { Incarnation } from '../processes/incarnation.ts';
+import type { FileCallFault } from '../processes/interruption.ts';
 import { OpenFile } from './open-file.ts';
 import { type Location, type LookupOptions, locate, namesIn } from './overlay.ts';
 
@@ -24,8 +25,8 @@ const tables = new WeakMap<FileTree, Map<TreeNode, Metadata>>();
 export const textOf = (path: Path): string => Buffer.from(path).toString();
 
 export class FileSystem {
-  /** Returns whether the process dies before the next step of the current call. */
-  isInterrupted = (): boolean => false;
+  /** Returns the fault that ends the process in the current call, if one has been drawn by this step. */
+  drawInterruption = (): FileCallFault | undefined => undefined;
   private readonly process: Incarnation;
   private readonly descriptors = new Map<number, OpenFile>();
   private nextDescriptor = FIRST_DESCRIPTOR;
@@ -170,8 +171,10 @@ export class FileSystem {
   /** Injects the disk's faults. The rest of an event in which the process has exited changes nothing either. */
   mayFail(needsSpace: boolean): void {
     if (this.process.environment.interruption?.isRetrying === true) return;
-    const fault =
-      this.process.main.isAlive && !this.isInterrupted() ? this.process.disk.writeFault(needsSpace) : 'failed';
+    if (!this.process.main.isAlive) throw systemError('EIO');
+    const interruption = this.drawInterruption();
+    if (interruption?.isLate === true) return;
+    const fault = interruption === undefined ? this.process.disk.writeFault(needsSpace) : 'failed';
     if (fault !== undefined) throw systemError(fault === 'full' ? 'ENOSPC' : 'EIO');
   }
 

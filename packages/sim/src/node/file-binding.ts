@@ -14,6 +14,7 @@ import { opensForWriting } from '../guards/guarded-apis.ts';
 import { type AnyFunction, replaceProperty } from '../guards/guards.ts';
 import { ProcessExited } from '../guards/process-object.ts';
 import type { Incarnation } from '../processes/incarnation.ts';
+import type { FileCallFault } from '../processes/interruption.ts';
 import type { SimThread } from './sim-thread.ts';
 import type { Call, Patch } from './stand-in.ts';
 
@@ -176,22 +177,23 @@ function interruptibly(node: Call['node'], process: Incarnation, call: DiskCall)
   systems.set(process, files);
   const interruption = readReal === undefined ? node.environment.interruption : undefined;
   if (interruption !== undefined) interruption.changes++;
-  let interrupt: (() => void) | undefined;
-  files.isInterrupted = () => isSync && (interrupt = node.environment.drawInterruption(process.name)) !== undefined;
+  let fault: FileCallFault | undefined;
+  files.drawInterruption = () => (isSync ? (fault ??= node.environment.drawInterruption(process.name)) : undefined);
   try {
-    return node.unguarded(() => onDisk(files, call));
+    const result = node.unguarded(() => onDisk(files, call));
+    if (fault === undefined) return result;
   } catch (error) {
     // The loop must end even if the kill left a lock file or lost a directory. The run's disk no longer matters.
     if (interruption?.isRetrying === true) {
       if (name !== 'open') return undefined;
       return node.unguarded(() => onDisk(files, { ...call, args: [files.nextSuffix(), O_CREAT | O_RDWR, 0o600] }));
     }
-    if (interrupt === undefined) throw error;
-    const text = `interrupted in fs.${name.replace(/Utf8|Buffers?|String|Sync/, '')}Sync`;
-    node.environment.world.tracer?.tell(text);
-    interrupt();
-    throw new ProcessExited(`The process was ${text}.`);
+    if (fault === undefined) throw error;
   }
+  const text = `interrupted in fs.${name.replace(/Utf8|Buffers?|String|Sync/, '')}Sync`;
+  node.environment.world.tracer?.tell(text);
+  fault.inject();
+  throw new ProcessExited(`The process was ${text}.`);
 }
 
 function onDisk(files: FileSystem, { name, args, simulated, readReal }: DiskCall): unknown {

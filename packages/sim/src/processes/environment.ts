@@ -8,7 +8,7 @@ import type { Separation } from '../node/separation.ts';
 import type { DrawnFaults } from '../swarm.ts';
 import type { Buggify } from '../world/buggify.ts';
 import type { World } from '../world/world.ts';
-import type { Interruption } from './interruption.ts';
+import type { FileCallFault, Interruption } from './interruption.ts';
 import type { Partitions } from './partitions.ts';
 import type { ProcessExit } from './process-simulation.ts';
 
@@ -32,7 +32,7 @@ export interface Environment {
   readonly databases: Set<string>;
   readonly defaults: DefaultsRelease | undefined;
   /** Called before a synchronous change of a file. Returns the fault that ends the process there, if there is one. */
-  readonly drawInterruption: (process: string) => (() => void) | undefined;
+  readonly drawInterruption: (process: string) => FileCallFault | undefined;
   /** Set from such a fault until its event has finished without an effect. */
   interruption: Interruption | undefined;
   /** Whether the fault-free phase has begun. */

@@ -1,6 +1,10 @@
 /**
  * The rest of an event after a kill inside a file call. The call throws, so `catch` and `finally` still run, unlike in
  * a real process. If that code has an effect, the run is no longer a possible one and ends without a verdict.
+ *
+ * A change to a closure variable cannot be seen, so a later violation must be confirmed by a control run. That run makes
+ * the same choices, but the last interrupted call changes the disk before it throws. The same `catch` runs in both. If
+ * only the first run fails, the cause is the state of the disk.
  */
 import { inspect } from 'node:util';
 
@@ -9,7 +13,14 @@ const CHANGES_MAX = 20;
 const IN_FULL = { depth: null, maxArrayLength: null, maxStringLength: null, customInspect: false } as const;
 
 export const NO_VERDICT =
-  'Some runs ended early without a verdict: after a kill inside a synchronous file call, a catch or finally block changed observed, kept writing or could not be simulated.';
+  'Some runs ended early without a verdict: after a kill inside a synchronous file call, a catch or finally block may have changed the result.';
+
+/** A kill or a power loss that has been drawn for a file call. */
+export interface FileCallFault {
+  /** Whether the call makes all of its changes first, as in a control run. */
+  readonly isLate: boolean;
+  inject(): void;
+}
 
 export class Interruption {
   /** The file changes that the dead process has attempted. */

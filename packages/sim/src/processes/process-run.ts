@@ -11,6 +11,7 @@ import { GuardedLoop, serialized } from '../actors/loop/guarded-loop.ts';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { SimBroker } from '../broker/sim-broker.ts';
 import type { Chooser } from '../choices/chooser.ts';
+import { RepeatableChooser } from '../choices/repeatable-chooser.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
 import { countIn, noEvidence } from '../evidence.ts';
 import { NO_FAULTS } from '../faults.ts';
@@ -68,7 +69,20 @@ export function runProcesses<P, O>(
   chooser: Chooser,
   tracer?: Tracer,
 ): Promise<ProcessRunOutcome> {
-  return serialized(() => new ProcessRun(simulation as unknown as AnySimulation, chooser, tracer).run());
+  const definition = simulation as unknown as AnySimulation;
+  return serialized(async () => {
+    const choices = new RepeatableChooser(chooser);
+    const run = new ProcessRun(definition, choices, tracer);
+    const outcome = await run.run();
+    const { interruptions } = run.faults;
+    if (outcome.violation === undefined || interruptions === 0) return outcome;
+    // interruption.ts explains the control run.
+    const control = new ProcessRun(definition, choices.repeat(), undefined);
+    control.faults.lateInterruption = interruptions;
+    if ((await control.run()).violation === undefined) return outcome;
+    countIn(run.environment.evidence.caveats, NO_VERDICT);
+    return { ...outcome, violation: undefined };
+  });
 }
 
 class ProcessRun {
@@ -76,10 +90,10 @@ class ProcessRun {
   private readonly world: World;
   private readonly loop: GuardedLoop;
   private readonly node: VirtualNode;
-  private readonly environment: Environment;
+  readonly environment: Environment;
   private readonly processes: readonly SimProcess[];
   private readonly clients: SimHost;
-  private readonly faults: RandomFaults;
+  readonly faults: RandomFaults;
   private readonly checker: PropertyChecker<ProcessView<unknown>>;
   private hasStarted = false;
   private hasScenarioEnded = false;
@@ -111,7 +125,7 @@ class ProcessRun {
       partitions: new Partitions(broker),
       buggify: new Buggify(world),
       timing: drawFaults({ ...NO_FAULTS, links, clocks: limits.clocks }, choose),
-      watch: chooser.within === undefined ? undefined : (handling) => chooser.within?.(handling),
+      watch: (handling) => chooser.within?.(handling),
       isShown: shownActorFilter(simulation.shownActors),
       observed: simulation.observed?.(choose),
       logs,

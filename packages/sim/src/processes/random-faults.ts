@@ -12,7 +12,7 @@ import { outwards } from '../world/node-clock.ts';
 import type { World } from '../world/world.ts';
 import type { Environment } from './environment.ts';
 import type { FaultLimits } from './fault-limits.ts';
-import { Interruption } from './interruption.ts';
+import { type FileCallFault, Interruption } from './interruption.ts';
 import type { SimProcess } from './sim-process.ts';
 
 /** The minimum time between two faults, in ticks. */
@@ -32,6 +32,10 @@ const isRunning = ({ status }: SimProcess): boolean => status === 'up' || status
 export class RandomFaults {
   /** How often each kind of fault occurred. */
   readonly counts: Record<string, number> = {};
+  /** The number of faults so far that fell inside a file call. */
+  interruptions = 0;
+  /** In a control run, the number of the last such fault. It waits until its call has made its changes. */
+  lateInterruption = Number.POSITIVE_INFINITY;
   private readonly environment: Environment;
   private readonly world: World;
   private readonly processes: readonly SimProcess[];
@@ -87,7 +91,7 @@ export class RandomFaults {
   }
 
   /** Decides whether a kill or a power loss falls inside the running event. A schedule without this choice has none. */
-  drawInterruption(name: string): (() => void) | undefined {
+  drawInterruption(name: string): FileCallFault | undefined {
     const kinds = this.kinds.filter((kind) => kind === 'kill' || kind === 'power loss');
     const process = this.processes.find((it) => it.name === name) as SimProcess;
     const othersDown = this.processes.filter((it) => it !== process && !isRunning(it)).length;
@@ -97,12 +101,13 @@ export class RandomFaults {
     const odds = this.interruptionOdds.get(name) ?? INTERRUPTION_ODDS;
     this.interruptionOdds.set(name, odds + 1);
     const kind = kinds[this.world.choose('fault in a file call', odds * kinds.length) - 1];
-    if (kind === undefined) return undefined;
-    return () => {
+    if (kind === undefined || this.interruptions === this.lateInterruption) return undefined;
+    const inject = (): void => {
       this.counts[kind] = (this.counts[kind] ?? 0) + 1;
       this.takeDown(kind, process);
       this.environment.interruption = new Interruption(this.environment.observed);
     };
+    return { inject, isLate: ++this.interruptions === this.lateInterruption };
   }
 
   private next(): void {
