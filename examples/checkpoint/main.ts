@@ -8,36 +8,16 @@ import { mkdtempDisposable, readFile, rename, writeFile } from 'node:fs/promises
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { createSystem, type Ref, type System } from 'troupe';
+import { createSystem, type System } from 'troupe';
 import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
 import '../textbook/outlive-reader.ts';
-import { Account, type AccountProtocol } from './account.ts';
+import { open, TOTAL } from './bank.ts';
 import { count } from './count.ts';
 
-const ACCOUNTS = 200;
-const BALANCE = 100;
-/** The number of other accounts that each account pays. */
-const ACQUAINTANCES = 8;
-const TOTAL = { money: ACCOUNTS * BALANCE, batons: 1 };
 const CHECKPOINTS = 10;
 
 await using folder = await mkdtempDisposable(join(tmpdir(), 'checkpoint-'));
 const file = join(folder.path, 'latest.snapshot');
-
-async function open(system: System): Promise<void> {
-  const accounts: Ref<AccountProtocol>[] = [];
-  for (let number = 0; number < ACCOUNTS; number++) {
-    const node = system.nodes[number % system.nodes.length] as string;
-    accounts.push(await system.spawn(Account, { balance: BALANCE, hasBaton: number === 0 }, { node }));
-  }
-  for (const [at, account] of accounts.entries())
-    account.tell.meet(
-      Array.from(
-        { length: ACQUAINTANCES },
-        (_, step) => accounts[(at + 1 + 7 * step) % ACCOUNTS] as Ref<AccountProtocol>,
-      ),
-    );
-}
 
 /** Replaces the file atomically, so that it always holds a complete checkpoint. */
 async function checkpoint(system: System): Promise<number> {

@@ -1,5 +1,5 @@
 /**
- * The `npm start` demo. Actors on several threads count the identifiers in a folder, and one thread is killed halfway.
+ * Actors on several threads count the identifiers in a folder, and one thread is killed halfway.
  * A single-threaded count then verifies that nothing was lost or counted twice. See `npm start -- --help`.
  */
 

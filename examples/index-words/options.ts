@@ -20,8 +20,11 @@ export interface Options {
 
 export const USAGE = `Usage: npm start [-- FOLDER] [--nodes N] [--kill NODE|none] [--top N] [--all] [--json] [--inspect] [--help]
 
-Counts the identifiers in the UTF-8 and UTF-16 files under FOLDER (default: this project's node_modules), using actors
-on several threads. Kills one thread halfway and recovers. Then checks the result against a single-threaded count.
+Without arguments, runs a tour of actors, Raft, PBFT, snapshots and the DHT.
+
+With a folder or an option, counts the identifiers in the UTF-8 and UTF-16 files under FOLDER (default: this project's
+node_modules), using actors on several threads. Kills one thread halfway and recovers. Then checks the result against a
+single-threaded count.
 
   --nodes N    The number of worker threads. Default: one per CPU core, and at least 2.
   --kill NODE  The node to kill, or none. Default: n2, or n1 if there is only one node.

@@ -1,4 +1,4 @@
-/** The results of `npm start`, as data and as text. */
+/** The results of the indexer, as data and as text. */
 
 import type { Index } from './indexing.ts';
 import { isName } from './names.ts';

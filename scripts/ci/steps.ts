@@ -197,12 +197,13 @@ function toolchainSteps(share: number): Step[] {
   return steps.map((step) => ({ ...step, needs: PACK.name }));
 }
 
-/** Runs through the README's command. Its time limit holds on two CPU cores. */
-const MAIN_JOB: Step = { name: 'example: index-words', command: ['npm', 'start'], timeoutSeconds: 60 };
+/** Runs through the README's command. */
+const MAIN_JOB: Step = { name: 'example: tour', command: ['npm', 'start'], timeoutSeconds: 240 };
 
 /** Options that shorten an example. */
 const EXAMPLE_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   'crash-test': ['lost-update'],
+  'index-words': ['docs'],
   shop: ['--orders', '600'],
 };
 

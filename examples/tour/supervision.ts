@@ -1,0 +1,29 @@
+/** Actors index this repository's packages while a thread is killed. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { createSystem } from 'troupe';
+import { buildIndex } from '../index-words/indexing.ts';
+import { type Options, readOptions } from '../index-words/options.ts';
+import { differences, plainCount } from '../index-words/plain-count.ts';
+import { format, type Part, perSecond, SYSTEM } from './part.ts';
+
+export const supervision: Part = {
+  title: 'Supervision',
+  example: 'index-words',
+  async run() {
+    const options = readOptions([join(import.meta.dirname, '../../packages')]) as Options;
+    const signal = AbortSignal.timeout(120_000);
+    await using system = await createSystem({ ...SYSTEM, nodes: options.nodes });
+    const since = Date.now();
+    const index = await buildIndex(system, { ...options, signal, onProgress: () => {} });
+    const rate = perSecond(index.files, index.startedAt);
+    const plain = await plainCount(options, since, signal, () => {});
+    const counts = index.counts.toMap();
+    assert.deepEqual(differences(counts, plain.counts.toMap(), 5), []);
+    return {
+      rate: `${rate} files/s indexed on ${options.nodes} threads`,
+      fault: `a thread was killed halfway; lost pieces read again: ${index.pieces.retried}`,
+      check: `${format(counts.size)} identifiers in ${format(plain.files)} files match a single-threaded count`,
+    };
+  },
+};
