@@ -54,13 +54,15 @@ describe('layering', () => {
   it('rejects an import that goes up', () => {
     const codec = pack('codec', { 'index.ts': "import '@troupe/actors';" }, on('@troupe/actors'));
     expect(check([codec, pack('actors', {})])).toEqual([
-      'packages/codec/src/index.ts:1  may not import @troupe/actors: imports go down only: codec is on L1, actors on L2',
+      'packages/codec/src/index.ts:1  may not import @troupe/actors: imports go down only: codec is in the algorithms layer, actors in the kernel layer',
     ]);
   });
 
   it('rejects an import within a layer, even of a type', () => {
     const saga = pack('saga', { 'saga.ts': "import type { Lock } from '@troupe/lock';" }, on('@troupe/lock'));
-    expect(check([saga, pack('lock', {})])).toEqual([expect.stringContaining('saga is on L8, lock on L8')]);
+    expect(check([saga, pack('lock', {})])).toEqual([
+      expect.stringContaining('saga is in the protocols layer, lock in the protocols layer'),
+    ]);
   });
 
   it('applies the layers to tests', () => {
@@ -164,7 +166,7 @@ describe('layering', () => {
 
   it.each(['process.hrtime()', 'crypto.randomUUID()', 'queueMicrotask(a)'])('keeps %s out of the kernel', (text) => {
     expect(check([pack('actors', { 'a.ts': text })])).toEqual([
-      expect.stringContaining('L2 gets all I/O from its host'),
+      expect.stringContaining('the kernel layer gets all I/O from its host'),
     ]);
   });
 

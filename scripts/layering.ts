@@ -142,13 +142,13 @@ class PackageCheck {
       const timers = facts.imports.filter((use) => /^node:(timers|perf_hooks)\b/.test(use.what));
       each(
         [...facts.timing, ...timers],
-        (what) => `${layer.layer} takes time and randomness from its host, not ${what}`,
+        (what) => `the ${layer.layer} layer takes time and randomness from its host, not ${what}`,
       );
     }
     const { globals, hosts } = this.#input.architecture;
     if (layer === undefined || !(layer.pure || layer.timeless) || hosts.some((path) => source.path.startsWith(path)))
       return;
-    const is = `${layer.layer} ${layer.pure ? 'is pure' : 'gets all I/O from its host'} and may not`;
+    const is = `the ${layer.layer} layer ${layer.pure ? 'is pure' : 'gets all I/O from its host'} and may not`;
     const builtins = facts.imports.filter((use) => use.what.startsWith('node:'));
     const computed = facts.imports.filter((use) => use.what === '');
     each(builtins, (what) => `${is} import ${what}: take it through an interface`);
@@ -156,7 +156,8 @@ class PackageCheck {
     if (layer.pure)
       each(
         facts.async,
-        (what) => `${layer.layer} is synchronous and may not use ${what}: leave asynchronous work to the host`,
+        (what) =>
+          `the ${layer.layer} layer is synchronous and may not use ${what}: leave asynchronous work to the host`,
       );
     const world = facts.world.filter((use) => globals[this.#pack.id]?.includes(use.what) !== true);
     each(world, (what) => `${is} use ${what}: take it through an interface`);

@@ -72,7 +72,7 @@ export function refusal(architecture: Architecture, importer: string, imported: 
   const to = layerOf(architecture, imported);
   if (from === undefined || to === undefined) return undefined;
   if (architecture.layers.indexOf(to) >= architecture.layers.indexOf(from))
-    return `imports go down only: ${importer} is on ${from.layer}, ${imported} on ${to.layer}`;
+    return `imports go down only: ${importer} is in the ${from.layer} layer, ${imported} in the ${to.layer} layer`;
   const refused = architecture.refusals.find((rule) => rule.importers.includes(importer) && rule.layer === to.layer);
   if (refused !== undefined) return refused.why;
   const only = architecture.only[importer];

@@ -4,7 +4,7 @@ import { join, posix, sep } from 'node:path';
 import { replaceLinks } from './markdown.ts';
 import { ROOT, type SourceFile } from './workspace.ts';
 
-const PATTERNS = ['*.md', 'docs/**/*.{md,svg,png}', '{examples,benchmarks}/README.md', 'packages/*/README.md'];
+const PATTERNS = ['*.md', 'docs/**/*.{md,svg,png}', '{examples,benchmarks,packages}/README.md', 'packages/*/README.md'];
 
 /** Maps the path of each file in the repository to its path in the copy. */
 export type Layout = ReadonlyMap<string, string>;

@@ -47,12 +47,15 @@ describe('a new package', () => {
   });
 
   it('is added to the requested layer, or by default to the protocol layer', () => {
-    expect(() => newPackage({ id: 'a-host', layer: 'L99' }, root)).toThrow(
-      /Expected --layer to be one of L0, .* got L99/,
+    expect(() => newPackage({ id: 'a-host', layer: 'attic' }, root)).toThrow(
+      /Expected --layer to be one of foundation, .* got attic/,
     );
-    newPackage({ id: 'a-host', layer: 'L4' }, root);
+    newPackage({ id: 'a-host', layer: 'simulator' }, root);
     newPackage({ id: 'a-protocol' }, root);
-    expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual(['L4', 'L8']);
+    expect(['a-host', 'a-protocol'].map((id) => layerOf(readArchitecture(root), id)?.layer)).toEqual([
+      'simulator',
+      'protocols',
+    ]);
   });
 
   it('cannot have an existing or invalid name', () => {

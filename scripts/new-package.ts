@@ -1,4 +1,4 @@
-/** `npm run new-package NAME [-- --layer L8] [--description TEXT]`: creates a minimal package in a layer. */
+/** `npm run new-package NAME [-- --layer protocols] [--description TEXT]`: creates a minimal package in a layer. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -9,13 +9,16 @@ import { ROOT, readPackages } from './workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
-  /** The layer, if the architecture does not list the package yet. Default: L8, the protocol layer. */
+  /** The layer, if the architecture does not list the package yet. Default: `protocols`. */
   readonly layer?: string | undefined;
   readonly description?: string | undefined;
 }
 
 /** Writes the package, and returns the paths that it wrote or changed. */
-export function newPackage({ id, layer: wanted = 'L8', description }: NewPackage, root: string = ROOT): string[] {
+export function newPackage(
+  { id, layer: wanted = 'protocols', description }: NewPackage,
+  root: string = ROOT,
+): string[] {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
   if (existsSync(join(root, 'packages', id))) throw new Error(`packages/${id} already exists. Choose another name.`);
   const written: string[] = [];
@@ -99,7 +102,7 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
       '',
       description,
       '',
-      `Layer ${layer.layer} of the [architecture](../../ARCHITECTURE.md)${layer.pure ? ': pure, it imports no `node:*`.' : '.'}`,
+      `This package is in the [${layer.layer} layer](../README.md#layers).${layer.pure ? ' It is pure, and imports no `node:*` module.' : ''}`,
       '',
       '```ts',
       `import { IDENTITY } from '${name}';`,
