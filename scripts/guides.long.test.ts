@@ -2,6 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { programsOf, TROUPE } from './guides.fixture.ts';
 
 it.each([
+  ['README.md', 'protocols.ts', ['Ann 100 EUR', '{ count: 7 }']],
   ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
   ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
