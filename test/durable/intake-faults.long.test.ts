@@ -135,7 +135,8 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
   });
 
   it('rejects the work of a client once a host with other tables has started', async () => {
-    await using web = await join('early', 'client');
+    await using web = await join('early', 'client', { definitions: { queues: [Jobs], workflows: [Double, Unlisted] } });
+    await using _knownToHost = await join('late', 'client', { definitions: { workflows: [Unlisted] } });
     const { connectionString } = server;
     await using system = await createSystem({ ...quiet, cluster: postgres({ connectionString, name: 'early' }) });
     const host = await start(system, { ...DEFINITIONS, storage: { postgres: { connectionString, table: 'late' } } });
@@ -144,6 +145,8 @@ describe.skipIf(!hasPostgres)('jobs and runs on PostgreSQL (needs postgres)', { 
     await expect(web.workflows.begin(Double, 1, { id: 'named' })).rejects.toMatchObject({ code });
     // A run without an id needs no table of the client, and reaches the host's store.
     expect(await host.workflows.result(Double, await web.workflows.begin(Double, 1))).toBe(2);
+    // Nor does a call that has to wait for its host.
+    await expect(web.workflows.get(Unlisted, 'x', { timeout: 1_000 })).rejects.not.toMatchObject({ code });
     await sql.query('BEGIN');
     const enqueued = web.queues.enqueue(Jobs, 'a', { transaction: sql }).finally(() => sql.query('ROLLBACK'));
     await expect(enqueued).rejects.toMatchObject({ code });

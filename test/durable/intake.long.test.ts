@@ -324,9 +324,9 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     await using b = await join('depth', 'client');
     const sent = Promise.all(range(10).map((n) => (n % 2 ? a : b).queues.enqueue(Small, `${n}`, { timeout: 100_000 })));
     await until(async () => (await a.queues.stats(Small)).depth >= 3);
-    await expect(a.queues.enqueue(Small, 'rejected', { timeout: 500 })).rejects.toMatchObject({
-      code: 'TROUPE_QUEUE_OVERLOADED',
-    });
+    // A timeout that ends during a query has an unknown outcome.
+    const enqueue = () => a.queues.enqueue(Small, 'rejected', { timeout: 500 }).catch(({ code }) => code);
+    await until(async () => (await enqueue()) === 'TROUPE_QUEUE_OVERLOADED');
     expect((await a.queues.stats(Small)).depth).toBe(3);
     await using worker = await join('depth', 'host');
     expect(await consumed(worker.queues, Small, 10)).toHaveLength(10);

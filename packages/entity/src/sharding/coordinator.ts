@@ -254,7 +254,9 @@ export class Coordinator implements Coordinating, KernelListener {
     }
     this.hasReportedNoHost = false;
     const hasNoHost = staying.every(({ cannotHost }) => cannotHost);
-    if (this.storeWatch?.isLost && !hasNoHost) return { hosts, borrowed };
+    // A call to another host does not need this process's store.
+    const lacksStore = this.isClient ? this.wrongStore !== undefined : this.storeWatch?.isLost;
+    if (lacksStore && !hasNoHost) return { hosts, borrowed };
     return { hosts, borrowed, failure: this.failure ?? (hasNoHost ? this.local.failure : undefined) };
   }
 
