@@ -58,12 +58,14 @@ const KINDS = {
 class Generator {
   readonly runs = new Map<string, 'Order' | 'Sync'>();
   readonly #choose: Choose;
+  readonly #hasThreads: boolean;
   #nextId = 0;
   #customer = '';
   /** The customer's orders, each with the number of events that it still needs. */
   #orders = new Map<string, number>();
 
-  constructor(choose: Choose) {
+  constructor(choose: Choose, hasThreads: boolean) {
+    this.#hasThreads = hasThreads;
     this.#choose = choose;
   }
 
@@ -100,17 +102,20 @@ class Generator {
         { ...this.#head(), route: 'handle', messages: [this.#order(run)] },
       ];
     }
-    const messages = this.#some('messages', 3, () => this.#message(pick(this.#choose, 'kind', KINDS[route])));
+    const messages = this.#some('messages', 3, () => this.#message(pick(this.#choose, 'kind', KINDS[route]), route));
     if (route !== 'entity') return [{ ...this.#head(), route, messages }];
     return [{ ...this.#head(), route, messages, ticks: pick(this.#choose, 'length of the handler', [0, 0, 0, 4_000]) }];
   }
 
-  #message(kind: (typeof KINDS.entity)[number]): Message {
+  #message(kind: (typeof KINDS.entity)[number], route: keyof typeof KINDS): Message {
     const line = `${kind}s of ${this.#customer}`;
     const run = `${this.#customer}-${this.#nextId++}`;
     if (kind === 'job') return { kind, task: this.task(line, ['none', 'ask']) };
     if (kind === 'tell') return { kind, task: this.task(line, ['tell']) };
-    if (kind === 'sync') return this.#begin('Sync', run, [this.task(line, ['none', 'ask'])]);
+    // Runs wait in the order of their arrival, and an entity's messages to different threads can arrive in any order.
+    const mayOvertake = route === 'entity' && this.#hasThreads;
+    if (kind === 'sync')
+      return this.#begin('Sync', run, [this.task(mayOvertake ? `sync ${run}` : line, ['none', 'ask'])]);
     return (kind === 'event' && this.#event()) || this.#order(run);
   }
 
@@ -147,8 +152,8 @@ class Generator {
   }
 }
 
-export function generateProgram(choose: Choose): Program {
-  const generator = new Generator(choose);
+export function generateProgram(choose: Choose, hasThreads: boolean): Program {
+  const generator = new Generator(choose, hasThreads);
   const customers = Object.fromEntries(CUSTOMERS.map((name) => [name, generator.script(name)]));
   if (choose('burst', 12) === 1) customers['crowd'] = [generator.burst()];
   const schedules = (['job', 'run'] as const)

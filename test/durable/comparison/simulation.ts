@@ -91,12 +91,15 @@ export default defineProcessSimulation<Record<string, Application>, Run>({
   faults: false,
   shownActors: [],
   livenessTicks: 3 * 86_400_000,
-  observed: (choose) => ({
-    deployment: drawDeployment(choose),
-    program: generateProgram(choose),
-    oracle: { store: 'memory', role: 'host', parts: PARTS, threads: 0, effects: {} },
-    differences: [],
-  }),
+  observed: (choose) => {
+    const deployment = drawDeployment(choose);
+    return {
+      deployment,
+      program: generateProgram(choose, deployment.processes.web.threads > 0),
+      oracle: { store: 'memory', role: 'host', parts: PARTS, threads: 0, effects: {} },
+      differences: [],
+    };
+  },
   processes: { oracle: main, web: main, w0: main, w1: main, w2: main, db: (await simulatedPostgres()) as never },
   shape: ({ deployment: { processes } }) => [
     'oracle',
