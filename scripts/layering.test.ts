@@ -175,7 +175,7 @@ describe('layering', () => {
     (text) => {
       for (const id of ['protocol', 'codec', 'actors', 'broadcast']) {
         expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
-          expect.stringMatching(/a\.ts:1 {2}L\d takes time and randomness from its host/),
+          expect.stringMatching(/a\.ts:1 {2}the \w+ layer takes time and randomness from its host/),
         ]);
       }
       expect(check([pack('threads', { 'a.ts': text })])).toEqual([]);
