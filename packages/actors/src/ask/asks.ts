@@ -33,7 +33,7 @@ export class Asks {
     });
     const isSent = this.askFor(ref, kind, payload, options, resolve, reject);
     const { running, hasCarried, current, dispatcher } = this.kernel;
-    const promise = isSent ? dispatcher.besideProtocols(answer) : current.pace(answer);
+    const promise = isSent ? dispatcher.protocols.sliced(answer) : current.pace(answer);
     return running === undefined && hasCarried ? (current.leftRunning()?.waitFor(promise) ?? promise) : promise;
   };
 

@@ -160,7 +160,7 @@ export class Context extends Incarnation {
         reject(reason);
       });
     });
-    return dispatcher.besideProtocols(slept);
+    return dispatcher.protocols.sliced(slept);
   }
 
   /**

@@ -73,7 +73,7 @@ export class CoreMember<S extends GroupShape> {
     this.storage = settings.storage?.(state.start, { disk: ctx.cell.kernel.host.disk, owner: ctx }) ?? own.memory;
     own.records = this.storage === own.memory ? 'memory' : this.storage.lifetime;
     if (this.storage !== own.memory) monitorStore(ctx, ctx.cell.ref.name ?? ctx.cell.toString(), () => this.condition);
-    ctx.whenOver(ctx.cell.kernel.dispatcher.addProtocol(ctx.cell));
+    ctx.whenOver(ctx.cell.kernel.dispatcher.protocols.add(ctx.cell));
     // A killed actor does not run its `stopped` hook.
     ctx.whenOver(() => void this.stopped().catch(() => {}));
   }
