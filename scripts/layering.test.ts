@@ -160,7 +160,7 @@ describe('layering', () => {
   it.each(['protocol', 'codec', 'actors', 'broadcast'])('keeps node:* out of %s, except in tests', (id) => {
     const text = "import { readFileSync } from 'node:fs';";
     expect(check([pack(id, { 'a.ts': text, 'a.test.ts': text })])).toEqual([
-      expect.stringContaining(`packages/${id}/src/a.ts:1  L`),
+      expect.stringMatching(`packages/${id}/src/a.ts:1  the .* layer .* may not import node:fs`),
     ]);
   });
 
