@@ -24,9 +24,9 @@ import type { OutputGate } from '../delivery/output-gate.ts';
 import type { CronSchedule, ReminderInfo, ReminderOptions } from '../delivery/reminders.ts';
 import { describeReminder, without, withReminder } from '../delivery/reminders.ts';
 import { entityError, nameOf } from '../errors.ts';
-import { namespaceOf } from '../namespaces.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { Activation } from './activation.ts';
+import { tryEncode } from './working-state.ts';
 
 const RANDOM_STEPS = 2 ** 30;
 
@@ -87,7 +87,7 @@ export class CallContext implements EntityContext {
   /** Applies the changes to items, events and background work. It cannot fail. */
   commit(): void {
     const activation = this.#activation;
-    if (this.#erasedState !== undefined && Buffer.compare(this.#erasedState, activation.encodeState()) !== 0)
+    if (this.#erasedState !== undefined && Buffer.compare(this.#erasedState, tryEncode(activation.state.value)) !== 0)
       this.log.warn({}, 'a handler changed the state after ctx.erase(); the change is erased too');
     if (this.#items !== undefined && !this.isErased && this.#items.changes.size > 0) {
       for (const [key, value] of this.#items.changes) activation.collection().write(key, value);
@@ -136,7 +136,7 @@ export class CallContext implements EntityContext {
       this.#mustBeWritable(`${action} an item`);
       if (action === 'put') this.#mustNotBeErased('put', 'an item');
     };
-    const bytesMax = namespaceOf(activation.id) === 'workflow' ? LARGE_WRITE_BYTES_MAX : undefined;
+    const bytesMax = activation.namespace === 'workflow' ? LARGE_WRITE_BYTES_MAX : undefined;
     return (this.#items ??= new ItemsView(
       activation.collection(),
       activation.refsOf(this.#gate),
@@ -266,7 +266,7 @@ export class CallContext implements EntityContext {
     if (options !== undefined) mustHaveOnly('ctx.erase', options, ['discardSetAside']);
     if (options?.discardSetAside !== true) this.#mustHaveNoSetAside(options?.discardSetAside === false);
     this.isErased = true;
-    this.#erasedState = this.#activation.encodeState();
+    this.#erasedState = tryEncode(this.#activation.state.value);
     for (const name of [...(this.#activation.live?.tasks.keys() ?? []), ...(this.#tasks?.keys() ?? [])])
       this.cancelBackground(name);
   }
@@ -294,8 +294,8 @@ export class CallContext implements EntityContext {
   }
 
   #mustHaveNoSetAside(isExplicit: boolean): void {
-    const { kernel, contents, id, type, key } = this.#activation;
-    const count = namespaceOf(id) === 'entity' ? (contents.inbox?.setAsideCount ?? 0) : 0;
+    const { kernel, contents, namespace, type, key } = this.#activation;
+    const count = namespace === 'entity' ? (contents.inbox?.setAsideCount ?? 0) : 0;
     if (count === 0 || !(isExplicit || isEnforced(kernel, 'protectsSetAside'))) return;
     const message = `Cannot erase ${nameOf(type.name, key)}: it has set-aside messages (${count}). Retry or discard them first, or call ctx.erase({ discardSetAside: true }).`;
     throw entityError('TROUPE_ENTITY_HAS_SET_ASIDE', message, { type: type.name, key, count });

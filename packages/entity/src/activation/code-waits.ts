@@ -1,12 +1,11 @@
 /** Reports the work that one node's code cannot do to its coordinator, which moves that work if another host can do it. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { Defaults } from '@troupe/actors/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
 import type { Need } from '../routing/placement.ts';
 import { routerFor } from '../routing/router.ts';
-import { isEnforced } from '../safeguards.ts';
+import { isEnforced, Safeguards } from '../safeguards.ts';
 import { sleep } from '../waiting.ts';
 
 /** The time between two checks that waiting calls are still going to move, in milliseconds. */
@@ -40,9 +39,13 @@ export class CodeWaits {
     return delay;
   }
 
+  /** Whether a run that this code is too old for waits, instead of being parked. */
+  get keepsRun(): boolean {
+    return this.isInCluster || this.kernel.use(Safeguards).has('waitsForCode');
+  }
+
   /** Whether a message waits for its handler. Under earlier defaults, it does so only while another host has one. */
   keepsMessage(need: Need): boolean {
-    if (this.kernel.use(Defaults).get('waitsForCode')) return true;
     return (this.isInCluster && this.answers.get(keyOf(need)) !== false) || isEnforced(this.kernel, 'waitsForCode');
   }
 

@@ -27,7 +27,6 @@ import { nextDue } from '../delivery/reminders.ts';
 import { Requests } from '../delivery/requests.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, nameOf } from '../errors.ts';
-import { namespaceOf } from '../namespaces.ts';
 import { type Command, Outcome } from '../routing/protocol.ts';
 import { isEnforced } from '../safeguards.ts';
 import type { EntityChange } from '../store/entity-store.ts';
@@ -422,7 +421,7 @@ export class Contents {
         this.state = convertState(type, value, stored);
         const items = outdatedItems(type, fields);
         // Runs and queues keep the lowest version that can read them.
-        if ((stored < type.version || items.length > 0) && namespaceOf(type.name) === 'entity')
+        if ((stored < type.version || items.length > 0) && activation.namespace === 'entity')
           this.migration = new Migration(activation, items);
       }
       this.reminders = reminders;

@@ -42,7 +42,7 @@ export class Deadlocks {
     probe.answer([Outcome.Value]);
     const isProbed = ({ origin }: Work): boolean => origin?.chain?.at(-1) === path.at(-1);
     for (const { work, gate } of activation.awaiting) if (isProbed(work)) this.forward(gate, path);
-    const { writer } = activation;
+    const { writer } = activation.state;
     const asks = [...(this.blocked.get(activation) ?? [])].filter(isProbed);
     if (writer === undefined || asks.length === 0) return;
     if (writer.token === path[0]) for (const ask of asks) this.reject(activation, ask, 'TROUPE_ASK_DEADLOCK', path);
@@ -52,7 +52,7 @@ export class Deadlocks {
   private checkLater(activation: Activation, delay: number): void {
     this.kernel.timers.after(delay, () => {
       const asks = this.blocked.get(activation) as Set<Work>;
-      const { writer } = activation;
+      const { writer } = activation.state;
       for (const ask of asks) {
         const chain = ask.origin?.chain ?? [];
         const at = writer?.asks?.size ? chain.indexOf(writer.token) : -1;

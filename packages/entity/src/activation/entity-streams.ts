@@ -15,6 +15,7 @@ import { CallContext } from './call-context.ts';
 import type { StreamListener } from './live-parts.ts';
 import { logPages } from './log-pages.ts';
 import { resultOnCopy, SharedViews } from './shared-views.ts';
+import { changeError, reportChange } from './working-state.ts';
 
 /** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
 const UNREAD_MAX = 300_000;
@@ -43,11 +44,13 @@ export class EntityStreams {
   private readonly answer: (reply: DeferredReply, answer: Answer) => void;
   private readonly streams = new Map<number, Stream>();
   private readonly views = new WeakMap<Activation, SharedViews>();
+  private readonly sharesViews: boolean;
   private serial = 0;
 
   constructor(kernel: BareKernel, answer: EntityStreams['answer']) {
     this.kernel = kernel;
     this.answer = answer;
+    this.sharesViews = kernel.use(Defaults).get('sharesViews');
   }
 
   open(activation: Activation, kind: string, handler: Handler, { payload, origin }: Work): number {
@@ -65,9 +68,9 @@ export class EntityStreams {
       const bytes = activation.contents.savedState;
       const state = activation.decode(bytes, gate);
       stream.check = () => {
-        if (!activation.reportChange(state, bytes, 'a stream', kind)) return undefined;
+        if (!reportChange(activation, state, bytes, 'a stream', kind)) return undefined;
         stream.check = undefined;
-        return activation.changeError(kind);
+        return changeError(activation, kind);
       };
       return handler.run(state, ctx.own(payload), ctx) as AsyncGenerator<unknown>;
     };
@@ -181,16 +184,15 @@ export class EntityStreams {
   ): AsyncGenerator<ViewUpdate> {
     const { activation } = stream;
     const key = kind + inputKey(id, input);
-    const isShared = this.kernel.use(Defaults).get('sharesViews');
     let viewed: Uint8Array | undefined;
     while (this.streams.has(id)) {
       const state = activation.contents.savedState;
-      if (isShared ? state === viewed : !isChange(state, viewed)) {
+      if (this.sharesViews ? state === viewed : !isChange(state, viewed)) {
         await (stream.changed ??= Promise.withResolvers()).promise;
         continue;
       }
       viewed = state;
-      const [digest, value] = isShared
+      const [digest, value] = this.sharesViews
         ? this.viewsOf(activation).resultOf(key, view, input)
         : resultOnCopy(state, decoderOf(activation), view, input);
       if (digest !== seen) yield [(seen = digest), activation.decode(value)];

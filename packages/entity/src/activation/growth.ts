@@ -5,9 +5,9 @@
 
 import { memoryFull } from '@troupe/service-kit/internal';
 import type { Step, Work } from '../delivery/work.ts';
-import { namespaceOf } from '../namespaces.ts';
 import type { Activation } from './activation.ts';
 import type { CallContext } from './call-context.ts';
+import { tryEncode } from './working-state.ts';
 
 /** A state may grow by this much, so that a number can change its encoding. */
 const SLACK_BYTES = 8;
@@ -23,9 +23,9 @@ export function mustNotGrow(
   // Without its `activated` hook, an entity could not be read or erased.
   if (!type.durable || ctx.isErased || activation.phase === 'activating' || work.origin?.isCompensation) return;
   const isLimited =
-    namespaceOf(activation.id) === 'entity' || type.hooks.addsWork?.({ kind, isMessage, isNew: contents.isBlank });
+    activation.namespace === 'entity' || type.hooks.addsWork?.({ kind, isMessage, isNew: contents.isBlank });
   if (!isLimited) return;
-  const state = activation.encodeState();
+  const state = tryEncode(activation.state.value);
   const isLarger = contents.isBlank
     ? Buffer.compare(state, contents.state) !== 0
     : state.length > contents.state.length + SLACK_BYTES;

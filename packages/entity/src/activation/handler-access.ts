@@ -8,7 +8,7 @@ import type { OutputGate } from '../delivery/output-gate.ts';
 import { StepCalls } from '../delivery/step-calls.ts';
 import { post } from '../delivery/tells.ts';
 import { entityError } from '../errors.ts';
-import { nameIn, namespaceOf } from '../namespaces.ts';
+import { nameIn } from '../namespaces.ts';
 import type { CallContext } from './call-context.ts';
 import type { CodeWaits } from './code-waits.ts';
 import type { LastingWork } from './lasting-work.ts';
@@ -41,9 +41,9 @@ export function serviceOf(ctx: BackgroundContext): {
   /** Whether its store takes the rows of the `indexOf` hook. */
   readonly acceptsAnyType: boolean;
 } {
-  const { id, surroundings } = gateOf(ctx).activation;
+  const { namespace, surroundings } = gateOf(ctx).activation;
   return {
-    name: nameIn(namespaceOf(id), surroundings),
+    name: nameIn(namespace, surroundings),
     types: surroundings.types,
     acceptsAnyType: surroundings.acceptsAnyType,
   };

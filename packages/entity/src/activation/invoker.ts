@@ -17,17 +17,17 @@ export interface Invocation {
   readonly work: Work;
   readonly gate: OutputGate<Activation>;
   readonly kind: string;
-  readonly isMessage: boolean;
   run(): unknown;
   /** Returns a promise if something must be stored before `commit`. */
   prepare?(): Promise<void> | undefined;
   /** Applies the handler's changes and returns the reply. If it throws, the handler has failed. */
   commit(value: unknown): unknown;
-  readonly finish: ((answer: Answer) => Answer) | undefined;
+  /** Called after the commit or the failure. Its result replaces the handler's. */
+  finish?(answer: Answer): Answer;
 }
 
 /** A handler that is awaiting. */
-export interface Running extends Invocation {
+export interface Running extends Pick<Invocation, 'work' | 'gate' | 'kind'> {
   readonly startedAt: number;
   readonly timer: Timer | undefined;
   readonly end: ((hasFailed: boolean, error: unknown) => void) | undefined;
@@ -50,14 +50,14 @@ export class Invoker {
 
   /** Whether a reliable message is being handled. No pending call shows that. */
   get isHandlingMessage(): boolean {
-    return this.running.values().some(({ isMessage }) => isMessage);
+    return this.running.values().some(({ gate }) => gate.isMessage);
   }
 
   /** Runs a handler behind its gate, and gives its answer and sends to the activation. */
   invoke(invocation: Invocation): void {
-    const { gate, kind, run } = invocation;
+    const { gate, kind } = invocation;
+    const run = (): unknown => invocation.run();
     gate.handler = gate.activation.type.handlers.get(kind);
-    gate.isMessage = invocation.isMessage;
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     this.slice.beginCall(gate.activation.type.timeout);
@@ -118,8 +118,8 @@ export class Invoker {
     const resume = (hasFailed: boolean, value: unknown): void => {
       // A handler that has been abandoned was answered then.
       if (!this.forget(running)) return gate.end();
-      if (hasFailed) this.settle(running, true, value, end);
-      else this.succeed(running, value, end);
+      if (hasFailed) this.settle(invocation, true, value, end);
+      else this.succeed(invocation, value, end);
       activation.run();
     };
     const timeOut = (): void => {
@@ -132,7 +132,7 @@ export class Invoker {
       type.timeout === Infinity || !gate.isHolding
         ? undefined
         : timers.after(type.timeout, () => current.as(undefined, timeOut));
-    const running: Running = { ...invocation, startedAt: timers.now(), timer, end };
+    const running: Running = { work, gate, kind, startedAt: timers.now(), timer, end };
     activation.awaiting.push(running);
     this.running.add(running);
     this.unreported.add(running);
@@ -156,17 +156,13 @@ export class Invoker {
     return true;
   }
 
-  private settle(
-    { work, gate, commit, finish }: Invocation,
-    hasFailed: boolean,
-    value: unknown,
-    end: Running['end'],
-  ): void {
+  private settle(invocation: Invocation, hasFailed: boolean, value: unknown, end: Running['end']): void {
+    const { work, gate } = invocation;
     gate.isHolding = false;
     this.slice.endCall(gate.activation.type.timeout);
     let answer: Answer;
     try {
-      answer = hasFailed ? [Outcome.Error, value] : [Outcome.Value, commit(value)];
+      answer = hasFailed ? [Outcome.Error, value] : [Outcome.Value, invocation.commit(value)];
     } catch (error) {
       answer = [Outcome.Error, error];
     }
@@ -175,7 +171,7 @@ export class Invoker {
     gate.hasFailed = !isCommitted;
     if (!gate.isAbandoned) gate.end();
     end?.(!isCommitted, answer[1]);
-    gate.activation.output(work, finish === undefined ? answer : finish(answer), isCommitted ? gate.sends : undefined);
+    gate.activation.output(work, invocation.finish?.(answer) ?? answer, isCommitted ? gate.sends : undefined);
   }
 
   /** Logs each stuck handler once, and waits for the next. */
@@ -194,7 +190,7 @@ export class Invoker {
     }
   }
 
-  private messageOf({ work, gate, kind, isMessage }: Invocation): InterceptedMessage {
+  private messageOf({ work, gate, kind }: Invocation): InterceptedMessage {
     const { type, key } = gate.activation;
     let traced = this.traced.get(type);
     if (traced === undefined) {
@@ -207,7 +203,7 @@ export class Invoker {
     return {
       cell,
       kind: traced.kinds.indexOf(kind),
-      isAsk: !isMessage && work.kind !== null,
+      isAsk: !gate.isMessage && work.kind !== null,
       context: work.origin?.context,
     };
   }

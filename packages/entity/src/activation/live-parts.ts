@@ -7,6 +7,7 @@ import { OutputGate } from '../delivery/output-gate.ts';
 import { moved } from '../errors.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
+import { reportChange } from './working-state.ts';
 
 /** The most pieces of background work of one entity, including those that were cancelled and have not finished. */
 const TASKS_MAX = 1_000;
@@ -59,7 +60,7 @@ export class LiveParts {
       if (this.tasks.get(name) === gate) this.tasks.delete(name);
       this.unfinished.delete(gate);
       this.onEnded(gate);
-      if (starter.leftState !== undefined) activation.reportChange(...starter.leftState, 'background work', name);
+      if (starter.leftState !== undefined) reportChange(activation, ...starter.leftState, 'background work', name);
     };
     const { current } = activation.kernel;
     const traced = (): unknown => (context && current.interceptor ? current.interceptor.resume(context, run) : run());
@@ -143,7 +144,7 @@ export class LiveParts {
       const run = async (): Promise<void> => {
         const state = activation.decode(bytes, gate);
         await passivated(state, reason, new CallContext(gate, 'background'));
-        activation.reportChange(state, bytes, 'the passivated hook');
+        reportChange(activation, state, bytes, 'the passivated hook');
       };
       await limit(
         gate

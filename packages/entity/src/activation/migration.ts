@@ -36,15 +36,14 @@ export class Migration {
   async run(): Promise<void> {
     const { activation } = this;
     const { type, kernel } = activation;
-    const mustSave = type.migrateItem !== undefined || activation.arrived.some(isSweep);
+    const mustSave = type.migrateItem !== undefined || activation.calls.arrived.some(isSweep);
     if (!mustSave && !isEnforced(kernel, 'savesMigrations')) return;
     do {
       if (this.remaining.length > 0) await this.convertPage();
       if (activation.isClosed) return;
       await new Promise<void>((resolve) => activation.save(resolve));
     } while (this.remaining.length > 0 && !activation.isClosed);
-    const sweeps = activation.arrived.filter(isSweep);
-    activation.arrived = activation.arrived.filter((work) => !isSweep(work));
+    const sweeps = activation.calls.take(isSweep);
     for (const work of sweeps) work.answer([Outcome.Value, type.version]);
     this.hasAnswered = sweeps.length > 0;
   }

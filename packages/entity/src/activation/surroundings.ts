@@ -25,8 +25,6 @@ export interface Surroundings {
   readonly acceptsAnyType: boolean;
   /** Whether receivers in other stores could mistake the messages of a replacement store for repeats. */
   readonly lacksStoreId: boolean;
-  /** Whether each of the application's handlers gets its own copy of the state. */
-  readonly isolatesState: boolean;
   /** The members of the Raft store that are out of memory. */
   readonly fullMembers: readonly string[];
   readonly context: Context | undefined;

@@ -33,7 +33,7 @@ export class WakeUps {
     if (this.pending !== undefined) return this.postpone(work, this.pending.since);
     const pending = (this.pending = { since: activation.now() });
     activation.enqueue(job((turn) => this.fire(turn), work.answer));
-    activation.drain();
+    activation.calls.drain();
     if (this.pending === pending)
       kernel.timers.after(SLOT_TIME, () => this.pending === pending && this.postpone(work, pending.since));
   }

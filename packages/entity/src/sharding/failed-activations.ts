@@ -36,7 +36,7 @@ export class FailedActivations {
     const { name } = activation.type;
     if (!this.orphans.has(name)) activation.log.error({ err }, 'an entity could not be activated');
     if (!activation.surroundings.types.has(name)) this.orphans.add(name);
-    const wakeUps = activation.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
+    const wakeUps = activation.calls.arrived.filter(({ kind, payload }) => kind === null && payload === undefined);
     if (record === undefined || wakeUps.length === 0) return this.fail(activation, err);
     // The entity stays in the table meanwhile, so that no other activation saves it.
     const lease: Lease = [activation.shard, activation.epoch];

@@ -8,7 +8,6 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
@@ -39,7 +38,6 @@ const FAILURES_MAX = 3;
 interface Entry {
   readonly activation: Activation;
   readonly state: Uint8Array;
-  readonly outputs: readonly Output[];
   readonly change: EntityChange | undefined;
 }
 
@@ -80,9 +78,10 @@ export class Saver {
   }
 
   add(activation: Activation): void {
-    const { type, contents, isSaving } = activation;
+    const { type, contents, outputs } = activation;
+    const { isSaving } = outputs;
     const needsStore = type.durable && (contents.isDirty || isSaving || !this.isExclusive);
-    if (!needsStore) this.release(activation, contents.state, activation.outputs.splice(0));
+    if (!needsStore) this.release(activation, contents.state, outputs.takeAll());
     // An entity that is in a batch is added again afterwards.
     if (!needsStore || isSaving) return;
     const pipeline = contents.isDirty ? this.writes : this.reads;
@@ -113,12 +112,10 @@ export class Saver {
 
   /** Forgets an entity, and returns the calls that were waiting for a save. */
   abandon(activation: Activation): readonly Output[] {
-    const outputs = [...(activation.savingOutputs ?? []), ...activation.outputs.splice(0)];
     this.writes.waiting.delete(activation);
     this.reads.waiting.delete(activation);
-    activation.savingOutputs = undefined;
     this.lazy.delete(activation);
-    return outputs;
+    return activation.outputs.takeAll();
   }
 
   private async run(pipeline: Pipeline): Promise<void> {
@@ -133,12 +130,12 @@ export class Saver {
         // The save may still commit, so the shards must be claimed and loaded again.
         for (const { activation } of entries) this.lose([activation.shard, activation.epoch], error);
       }
-      for (const { activation, state, outputs } of entries) {
-        if (!activation.isSaving) continue;
-        activation.savingOutputs = undefined;
+      for (const { activation, state } of entries) {
+        const outputs = activation.outputs.endSave();
+        if (outputs === undefined) continue;
         activation.contents.onSaved();
         this.release(activation, state, outputs);
-        if (activation.outputs.length > 0 || activation.contents.isDirty) this.add(activation);
+        if (!activation.outputs.isEmpty || activation.contents.isDirty) this.add(activation);
         activation.resume();
       }
       // Let the callers that were just answered join the next batch. Each batch costs time on the shared main thread.
@@ -153,7 +150,9 @@ export class Saver {
     const { coordinator } = routerFor(this.kernel, (rejected[0] as Activation).type.name);
     const shards = rejected.map(({ shard }) => shard);
     const epochs = (await coordinator.call(0, { op: 'entity-epochs', shards })) as readonly number[];
-    const witness = rejected.find(({ epoch, isSaving }, index) => isSaving && (epochs[index] as number) <= epoch);
+    const witness = rejected.find(
+      ({ epoch, outputs }, index) => outputs.isSaving && (epochs[index] as number) <= epoch,
+    );
     // Nothing was written, and the handlers of a queue have no other effect, so their calls can be sent again.
     for (const activation of rejected)
       if (witness !== undefined && namespaceOf(activation.id) === 'queue')
@@ -167,18 +166,15 @@ export class Saver {
     let bytes = 0;
     for (const activation of waiting) {
       if (bytes >= BATCH_BYTES.value || entries.length >= BATCH_ENTITIES.value) break;
-      assert(!activation.isSaving, 'an entity to be in one batch at a time');
       const { contents } = activation;
       const change = contents.isDirty ? takeChange(activation) : undefined;
-      const { outputs } = activation;
-      activation.outputs = [];
+      activation.outputs.beginSave();
       bytes += change?.record?.length ?? 0;
       if (change?.items !== undefined) for (const [key, value] of change.items) bytes += itemSize(key, value);
       if (change?.staged !== undefined)
         for (const [, random, message] of change.staged) bytes += itemSize(random, message);
       if (change !== undefined) this.lazy.delete(activation);
-      entries.push({ activation, state: contents.state, outputs, change });
-      activation.savingOutputs = outputs;
+      entries.push({ activation, state: contents.state, change });
     }
     if (entries.length === waiting.size) waiting.clear();
     else for (const { activation } of entries) waiting.delete(activation);

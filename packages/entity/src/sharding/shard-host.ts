@@ -2,7 +2,6 @@
 
 import type { Context } from '@troupe/actors';
 import type { BareKernel, DeferredReply, KernelListener } from '@troupe/actors/host';
-import { Defaults } from '@troupe/actors/internal';
 import { assert } from '@troupe/protocol';
 import { Caller } from '@troupe/service-kit/internal';
 import { Activation } from '../activation/activation.ts';
@@ -47,8 +46,6 @@ import { NodeMonitor } from './monitor.ts';
 import { Saver } from './saver.ts';
 import { LOAD_MAX, StoreClient } from './store-client.ts';
 
-/** After a pause of this many milliseconds, an entity checks that no unawaited work has changed its state. */
-const STATE_CHECK_PAUSE = 100;
 /** The most entities whose attempts are refunded after a failure of the store. The oldest keep their count. */
 const REFUNDS_MAX = 10_000;
 
@@ -84,7 +81,6 @@ export class ShardHost implements Surroundings, KernelListener {
   types: ReadonlyMap<string, EntityType> = new Map();
   acceptsAnyType = true;
   mayRejectTypes = false;
-  isolatesState = false;
   private hasCollections = false;
   private readonly shards = new Map<number, Shard>();
   private readonly assignedAt = new Map<number, number>();
@@ -183,7 +179,6 @@ export class ShardHost implements Surroundings, KernelListener {
     this.lasting.isFinishing = false;
     this.acceptsAnyType = acceptsAnyType !== false;
     this.mayRejectTypes = mayRejectTypes === true;
-    this.isolatesState = this.kernel.use(Defaults).get('isolatesEntityState');
     for (const router of this.routers) {
       router.readers ??= new Set();
       router.isStopping = false;
@@ -243,10 +238,7 @@ export class ShardHost implements Surroundings, KernelListener {
     }
     assert(activation.epoch === epoch, 'an entity in memory to belong to the current epoch of its shard');
     active.set(id, activation);
-    const now = this.kernel.timers.now();
-    if (activation.phase === 'active' && now - activation.usedAt >= STATE_CHECK_PAUSE) activation.checksState = true;
-    activation.usedAt = now;
-    activation.arrived.push({
+    activation.receive({
       kind,
       payload,
       requestId,
@@ -256,7 +248,6 @@ export class ShardHost implements Surroundings, KernelListener {
       isCancelled: () => reply.settled,
       answer: (result) => answer(reply, result),
     });
-    this.schedule(activation);
   }
 
   /** The caller waits for a host, unless no process has ever listed the type. An outbox does its own waiting. */
@@ -420,10 +411,10 @@ export class ShardHost implements Surroundings, KernelListener {
     const { slice } = this.invoker;
     if (hooks.activated !== undefined && slice.isUsedUp())
       return void slice.next(activation.type).then(() => this.activate(activation, record));
-    activation.refunds = this.refunds.get(activation.id) ?? activation.refunds;
+    const refunds = this.refunds.get(activation.id);
     this.refunds.delete(activation.id);
     const onFailed = (error: unknown): void => this.failures.onFailed(activation, record, error);
-    if (this.types.has(name)) activation.start(record, onFailed);
+    if (this.types.has(name)) activation.start(record, onFailed, refunds);
     else onFailed(notListed(name, this.kind));
   }
 

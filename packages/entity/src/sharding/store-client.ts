@@ -6,7 +6,6 @@ import type { Activation } from '../activation/activation.ts';
 import { partIdsOf, type StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
 import { type EntityRecord, endOf, peekRecord } from '../data/record.ts';
-import { ReadHealth } from '../delivery/blame.ts';
 import { nextDue } from '../delivery/reminders.ts';
 import { moved } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
@@ -34,8 +33,7 @@ export class StoreClient {
 
   itemsOf(activation: Activation): StoredItems {
     const [type, key] = [activation.type.name, activation.key];
-    const read = <T>(message: CoordinatorMessage): Promise<T> =>
-      (activation.reads ??= new ReadHealth(this.kernel.timers)).track(this.call<T>(type, message));
+    const read = <T>(message: CoordinatorMessage): Promise<T> => activation.reads.track(this.call<T>(type, message));
     return {
       get: (item) => read({ op: 'entity-item', id: { type, key, item } }),
       list: (range) => read({ op: 'entity-items', range: { ...range, type, key } }),

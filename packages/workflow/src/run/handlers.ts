@@ -10,7 +10,6 @@ import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
-import { rulesForNewRun } from '../run-rules.ts';
 import { hasOutcome, mayRepeat, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
 import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
@@ -19,6 +18,7 @@ import { sweep } from './continuation.ts';
 import { awaitsFetch, beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
 import { isInFlight, onRenewal, onReports, pendingFor, releaseAttempts } from './steps.ts';
+import { WorkflowNode } from './workflow-node.ts';
 
 type Context = EntityContext<RunState>;
 type Payload<Kind extends keyof RunProtocol> = Parameters<RunProtocol[Kind]>[0];
@@ -84,7 +84,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);
         // A peer can take the shard after the stop has begun, but before this host begins to wait for its steps.
-        const endsSoon = isStopping(ctx, 'workflow') && !run.kernel.use(Defaults).get('finishesStepsOnStop');
+        const endsSoon = isStopping(ctx, 'workflow') && !run.kernel.use(WorkflowNode).finishesStepsOnStop;
         releaseAttempts(run, reason === 'moved' && !endsSoon);
         run.wait();
       },
@@ -224,7 +224,7 @@ function begin(run: Run, { input, parent, heldAbove, isDetached, schedule }: Pay
   else if (parent !== undefined) state.parent = parent;
   if (schedule !== undefined) Object.assign(state, { schedule, version: 2 });
   if (heldAbove !== undefined) state.heldAbove = heldAbove;
-  state.rules = rulesForNewRun(run.kernel);
+  state.rules = run.kernel.use(WorkflowNode).rulesForNewRun;
   if (state.rules.events === 'ordered') state.version = 3;
   run.add({ type: 'start', value: input });
   run.count('started');

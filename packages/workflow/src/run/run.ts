@@ -5,7 +5,6 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
 import { codeWaitsOf } from '@troupe/entity/internal';
@@ -151,7 +150,7 @@ export class Run {
   private waitForCode({ unknownMarker, appended }: Execution): boolean {
     const waits = codeWaitsOf(this.ctx);
     const marker = unknownMarker ?? (waits.isInCluster ? appended : undefined);
-    if (marker === undefined || !(waits.isInCluster || this.kernel.use(Defaults).get('waitsForCode'))) return false;
+    if (marker === undefined || !waits.keepsRun) return false;
     const waited = this.now - (this.state.awaitsCodeSince ??= this.now);
     this.continueIn(waits.postpone({ type: typeOf(this.definition.name), marker }, waited));
     return (this.awaitsCode = true);
