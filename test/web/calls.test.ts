@@ -151,7 +151,7 @@ it.each([
     return { authorization: 'ann' };
   };
   await clientOf('ann', { headers }).room('a').ask.post('x');
-  expect(attempts).toEqual([false, renews]);
+  expect(attempts.filter(Boolean)).toHaveLength(Number(renews));
 });
 
 it('reports whether a call that failed may have taken effect', async () => {

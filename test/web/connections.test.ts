@@ -4,6 +4,7 @@ import { createClient } from 'troupe/client';
 import { expect, it } from 'vitest';
 import { allUp, simulateProcesses } from '../simulate.ts';
 import { type Api, startApi } from './api.fixture.ts';
+import { Room } from './definitions.fixture.ts';
 
 async function server() {
   const api = await startApi(await createSystem({ defaults: '0.4', nodes: 1 }), { directory: 'data' });
@@ -71,10 +72,18 @@ it('polls through a proxy that buffers responses, and stops polling when it is g
     const log = follow.events();
     const first = log.next();
     await world.sleep(500);
-    expect(await ask.say('x', { timeout: 5_000 })).toBe(1);
+    expect(await ask.say('x')).toBe(1);
     expect((await first).value.event).toBe('x');
+    for (const count of [2, 3, 4]) {
+      await world.sleep(count * 3_000);
+      expect(await ask.say('y', { timeout: 2_000 })).toBe(count);
+      expect((await log.next()).value.event).toBe('y');
+    }
+    await world.sleep(3_000);
+    await world.call('server', ({ system }) => system.entity(Room, 'a').ask.say('z'));
+    expect((await log.next()).value.event).toBe('z');
     isBuffering = false;
-    await world.sleep(5_000);
+    await world.sleep(15_000);
     requests = 0;
     await world.sleep(10_000);
     expect(requests).toBe(0);

@@ -179,3 +179,84 @@ it('retries a call whose headers can be used only once', async () => {
   }).room('a');
   expect([await ask.post('x'), await ask.post('y')]).toEqual([1, 2]);
 });
+
+/** Serves the API behind a guard that takes the token from this header, and rejects the workspace 'closed'. */
+const serveWith = (header: string, status = 401) =>
+  serve({}, (gateway) => (request, response) => {
+    request.headers.authorization = (request.headers[header] as string) ?? 'ann';
+    if (request.headers['x-workspace'] === 'closed') response.writeHead(status).end();
+    else gateway.handle(request, response);
+  });
+
+it.each([
+  ['authorization', false],
+  ['authorization', true],
+  ['x-api-key', false],
+  ['x-api-key', true],
+])(
+  'does not give the next user a call whose %s was never accepted; after a call of theirs: %s',
+  async (header, isBack) => {
+    const { clientOf } = await serveWith(header);
+    let token = 'bob';
+    const { ask } = clientOf('', { headers: () => ({ [header]: token }) }).room('a');
+    if (isBack) await ask.echo('');
+    token = 'ann 1';
+    const draft = ask.post('draft').catch(({ code }) => code);
+    token = 'bob';
+    expect(await Promise.all([draft, ask.post('own')])).toEqual(['TROUPE_WEB_UNAUTHENTICATED', 1]);
+  },
+);
+
+it.each([
+  [{ authorization: 'ann' }, 401, 'TROUPE_WEB_UNAUTHENTICATED'],
+  [{ authorization: 'ann' }, 403, 'TROUPE_WEB_FORBIDDEN'],
+  [{}, 401, 'TROUPE_WEB_UNAUTHENTICATED'],
+])('does not move a rejected call to the current workspace: %j, %i', async (tokens, status, outcome) => {
+  const { clientOf, signal } = await serveWith('authorization', status);
+  let workspace = 'open';
+  const { ask, follow } = clientOf('', { headers: () => ({ ...tokens, 'x-workspace': workspace }) }).room('a');
+  const counts = follow.count(undefined, { signal });
+  await counts.next();
+  workspace = 'closed';
+  const draft = ask.post('draft').catch(({ code }) => code);
+  workspace = 'open';
+  expect(await Promise.all([draft, ask.post('own'), take(counts, 1)])).toEqual([outcome, 1, [1]]);
+});
+
+it.each(['authorization', 'x-token'])(
+  'renews an expired %s for the calls that are made during the renewal',
+  async (header) => {
+    const { clientOf, signal } = await serveWith(header);
+    const [asked, renewed] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
+    let token = 'ann 1';
+    const { ask, follow } = clientOf('', {
+      async headers({ isRejected }) {
+        if (isRejected) {
+          asked.resolve();
+          token = await renewed.promise;
+        }
+        return { [header]: token };
+      },
+    }).room('a');
+    const greeting = take(follow.greeting(undefined, { signal }), 1);
+    await asked.promise;
+    const early = ask.post('early');
+    await new Promise(setImmediate);
+    renewed.resolve('ann');
+    expect(await Promise.all([greeting, early, ask.post('late')])).toEqual([['hello ann'], 1, 2]);
+  },
+);
+
+it("renews a token that all of a shared client's workspaces use", async () => {
+  const { clientOf } = await serve();
+  const workspace = new AsyncLocalStorage<string>();
+  let authorization = 'ann 1';
+  const client = clientOf('', {
+    headers({ isRejected }) {
+      if (isRejected) authorization = 'ann';
+      return { authorization, 'x-workspace': workspace.getStore() as string };
+    },
+  });
+  const posts = ['a', 'b', 'c'].map((name) => workspace.run(name, () => client.room(name).ask.post('x')));
+  expect(await Promise.all(posts)).toEqual([1, 1, 1]);
+});

@@ -4,7 +4,7 @@ import { type Failure, FRAME_OPERATIONS_MAX, type Operation, type SessionUpdate 
 import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
 import { backoff, decode, lost, type RequestFailure } from './transport.ts';
-import { areSame, type Credentials, withTokens } from './users.ts';
+import { areSame } from './users.ts';
 
 export interface Entry {
   readonly id: number;
@@ -16,10 +16,10 @@ export interface Entry {
   isPaused: boolean;
   /** Whether a later call to the stream's key has ended. Its answer can arrive before the stream's first update. */
   hasLaterCall?: true;
-  /** The headers of a call when it was made, or else at its first attempt. */
-  madeWith: { readonly headers: Headers; readonly credentials: Credentials } | undefined;
-  /** How often its headers were rejected. */
-  rejections: number;
+  /** The headers of a call's next attempt. At first, they are those that it was made with. */
+  headers: Headers | undefined;
+  /** Set by a renewal: the headers that are left to try before a rejection ends the call. */
+  fallbacks?: Headers[] | undefined;
   /** Whether a frame may have left as the call's user. From then on the call names `user`, if that is known. */
   isTried: boolean;
   user: string | undefined;
@@ -57,7 +57,7 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader, madeWith?: Entry['madeWith']): void {
+  add(task: PendingCall | Reader, headers?: Headers): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
@@ -65,7 +65,7 @@ export class Operations {
     }
     const id = ++this.#lastId;
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
-    const entry: Entry = { id, task, ...flags, madeWith, rejections: 0, isTried: false, user: undefined };
+    const entry: Entry = { id, task, ...flags, headers, isTried: false, user: undefined };
     this.entries.set(id, entry);
     if (task instanceof PendingCall) task.onSettled = () => this.#onSettled(entry);
     else this.#readers.set(task, entry);
@@ -87,14 +87,14 @@ export class Operations {
   batch(charactersMax: number, current: Headers): [Entry[], Headers] {
     for (const call of this.calls) if (call.timeLeft <= 0) call.expire();
     const [first] = this.unacceptedCalls;
-    const headers = first === undefined ? current : headersOf(first, current);
+    const headers = first?.headers ?? current;
     const entries = this.unaccepted.slice(0, FRAME_OPERATIONS_MAX);
     let characters = 0;
     const end = entries.findIndex((entry, index) => {
       const { input, key } = entry.task.request;
       if ((characters += input.length + key.length + 200) > charactersMax && index > 0) return true;
       // Earlier streams go with the first call. As another user, they would take the session from it again and again.
-      return entry.id > (first?.id ?? Infinity) && !areSame(headersOf(entry, current), headers);
+      return entry.id > (first?.id ?? Infinity) && !areSame(entry.headers ?? current, headers);
     });
     return [end < 0 ? entries : entries.slice(0, end), areSame(headers, current) ? current : headers];
   }
@@ -184,14 +184,6 @@ export class Operations {
     if (mayBeAccepted) this.closed.add(id);
     this.#onChange(mayBeAccepted);
   }
-}
-
-/** A call keeps its own headers. A repeat gets the current tokens, and the other current headers only as a last resort. */
-export function headersOf({ madeWith, rejections, mayBeAccepted, task }: Entry, current: Headers): Headers {
-  if (madeWith === undefined || rejections > 1) return current;
-  const { headers, credentials } = madeWith;
-  const isRepeat = rejections > 0 || credentials.isRejected || mayBeAccepted || task.isRepeat;
-  return isRepeat && !areSame(headers, current) ? withTokens(headers, current) : headers;
 }
 
 /** Returns an `Operation` as JSON. */

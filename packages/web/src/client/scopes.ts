@@ -8,7 +8,7 @@ import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
 import { Session } from './session.ts';
 import { backoff, noCredentials, type RequestFailure, Transport } from './transport.ts';
-import { areSame, identityOf } from './users.ts';
+import { areSame, identityOf, Users } from './users.ts';
 
 export type RunInContext = <T>(work: () => T) => T;
 
@@ -61,12 +61,13 @@ export class Scopes {
 
   constructor(options: ClientOptions, timeout: number) {
     const { headers } = options;
+    const users = new Users();
     this.#transport = new Transport(options);
     this.#hasFunction = typeof headers === 'function';
     this.#create = () => {
       const bound: ClientOptions =
         typeof headers === 'function' ? { ...options, headers: (at) => scope.context(() => headers(at)) } : options;
-      const session = new Session(new Transport(bound), options, timeout);
+      const session = new Session(new Transport(bound), users, options, timeout);
       const scope: Scope = { session, context: runHere, identity: undefined };
       return scope;
     };

@@ -7,7 +7,7 @@
  */
 
 import { type Frame, HEARTBEAT, type Message, type Receipt } from '../contract.ts';
-import { type Entry, headersOf, markSent, Operations, operationOf } from './operations.ts';
+import { type Entry, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
 import { Page } from './page.ts';
 import { PendingCall } from './pending-call.ts';
@@ -25,14 +25,12 @@ import {
   UNAUTHENTICATED,
   unanswered,
 } from './transport.ts';
-import { areSame, type Credentials, haveSameTokens, Users } from './users.ts';
+import { areSame, credentialsOf, haveSameTokens, replacing, type Users } from './users.ts';
 
 /** The inputs in one frame, in characters. A larger operation goes alone, and over HTTP. */
 const FRAME_MAX = 2 ** 15;
 /** These are in milliseconds. A frame without a receipt is sent again, after a time that grows with its size. */
 const RECEIPT_TIMEOUT = 10_000;
-/** Calls wait this long for a receipt before the client suspects a proxy of buffering. It doubles after each mistake. */
-const BUFFERING_TIMEOUT = 2_000;
 /** When the user changes, the former user's calls have this long to get their answers. */
 const HANDOVER = 2_000;
 /** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
@@ -51,9 +49,8 @@ interface Exchange {
   session: string | undefined;
   timer?: ReturnType<typeof setTimeout>;
   headers?: Headers;
-  /** The latest headers. A call that was made earlier may have given the frame others. */
-  current?: Headers;
-  credentials?: Credentials;
+  /** Whether an earlier call has given the frame other headers than the current ones. */
+  isOutdated?: boolean;
   /** Whether the credentials were asked for after a rejection. */
   isRenewed?: boolean;
   /** The entries in the frame, those that are tried for the first time, and the ids that it closes. */
@@ -79,6 +76,8 @@ export class Session {
   #id = randomId();
   #home: string | undefined = undefined;
   #owner: string | undefined = undefined;
+  /** The user of the last receipt, also of an earlier session. */
+  #lastUser: string | undefined = undefined;
   #serial = 0;
   #received = 0;
   #unconfirmed = 0;
@@ -91,7 +90,8 @@ export class Session {
   #mustWait = false;
   #isDirty = false;
   #isScheduled = false;
-  #isRejected = false;
+  /** The headers that must be renewed before the next frame. */
+  #rejected: Headers | undefined = undefined;
   #wasLost = false;
   #cutAt: number | undefined = undefined;
   #failures = 0;
@@ -99,14 +99,13 @@ export class Session {
   #frameMax = FRAME_MAX;
   #firstHeaders: Headers | undefined = undefined;
   #isExpecting = false;
-  /** Whether a response seems to arrive only when it has ended. The client then polls. */
-  #isBuffered = false;
-  #bufferingTimeout = BUFFERING_TIMEOUT;
+  /** Set from a receipt's timeout until an open response delivers one. Meanwhile, no operation depends on such a response. */
+  #isOverdue = false;
 
-  constructor(transport: Transport, options: ClientOptions, timeout: number) {
+  constructor(transport: Transport, users: Users, options: ClientOptions, timeout: number) {
     const url = transport.urlOf('session');
     this.#transport = transport;
-    this.#users = new Users(transport);
+    this.#users = users;
     this.#socket = new Socket(url, options, () => this.#onChange(true));
     this.#page = new Page(url, () => this.#onPageChange());
     this.#timeout = timeout;
@@ -124,11 +123,9 @@ export class Session {
   add(task: PendingCall | Reader, headers: Headers | undefined): void {
     const isCall = task instanceof PendingCall;
     if (this.isIdle || this.#firstHeaders !== undefined) this.#firstHeaders = headers;
-    this.operations.add(
-      task,
-      headers && isCall ? { headers, credentials: this.#users.credentialsOf(headers) } : undefined,
-    );
-    if (isCall && this.#page.isLeaving) this.#stopWaiting();
+    this.operations.add(task, isCall ? headers : undefined);
+    const isBlocked = this.#isOverdue && this.#attempt?.isBrief === false && !this.#attempt.isOnSocket;
+    if (isBlocked || (isCall && this.#page.isLeaving)) this.#stopWaiting();
   }
 
   /** Keeps the session for operations that wait for their headers, so that they stay behind a call that was given up. */
@@ -193,17 +190,16 @@ export class Session {
   async #send(exchange: Exchange): Promise<AsyncIterable<string>> {
     const { operations } = this;
     const { signal } = exchange.controller;
-    exchange.isRenewed = this.#isRejected;
-    const known = exchange.isRenewed ? undefined : this.#firstHeaders;
+    const known = this.#firstHeaders;
     this.#firstHeaders = undefined;
-    const current = known ?? (await this.#transport.headers(exchange.isRenewed));
+    const current = this.#rejected
+      ? await this.#renew(exchange, this.#rejected)
+      : (known ?? (await this.#transport.headers(false)));
     signal.throwIfAborted();
-    const [batch, headers, credentials] = this.#prepare(exchange, current);
+    this.#rejected = undefined;
+    const [batch, headers] = this.#prepare(exchange, current);
     const fresh = new Set(exchange.fresh);
-    // Only a first attempt with the call's own headers needs no user.
-    const named = new Set(batch.filter((each) => each.madeWith && !(fresh.has(each) && isMadeWith(each, headers))));
-    for (const entry of named)
-      entry.user ??= await this.#users.userOf(entry.madeWith?.credentials as Credentials, signal);
+    const expectsUpdates = batch.length + operations.calls.length > 0 || (this.#isOverdue && this.#failures > 0);
     const { isLeaving } = this.#page;
     // A socket keeps the cookies of its upgrade, and another user may have signed in since.
     const fitsSocket =
@@ -211,10 +207,12 @@ export class Session {
     const canUseSocket = (): boolean => fitsSocket && !isLeaving && this.#socket.canSend(headers);
     exchange.isBrief =
       !canUseSocket() &&
-      (isLeaving || this.#isBuffered || (operations.readers.length > 0 && !(await this.#page.takeSlot())));
+      (isLeaving ||
+        (this.#isOverdue && expectsUpdates) ||
+        (operations.readers.length > 0 && !(await this.#page.takeSlot())));
     signal.throwIfAborted();
     exchange.isOnSocket = canUseSocket();
-    const mustGreet = !isLeaving && this.#mustGreet(batch, credentials);
+    const mustGreet = !isLeaving && this.#mustGreet(batch, headers);
     exchange.entries = mustGreet ? [] : batch.filter(({ id }) => operations.entries.has(id));
     exchange.closed = [...operations.closed];
     const frame: Omit<Frame, 'operations'> = {
@@ -224,21 +222,20 @@ export class Session {
       serial: ++this.#serial,
       received: this.#received,
       isResumed: this.#cutAt !== undefined,
-      hold: exchange.isBrief
-        ? this.#isBuffered || batch.length + operations.calls.length > 0
-          ? POLL.hold
-          : 0
-        : undefined,
+      hold: exchange.isBrief ? (expectsUpdates ? POLL.hold : 0) : undefined,
       closed: exchange.closed,
       paused: operations.pause(),
     };
-    const list = exchange.entries.map((entry) => operationOf(entry, named.has(entry) ? entry.user : undefined));
+    // A first attempt names no user, because a cookie may have changed before the call was made.
+    const list = exchange.entries.map((entry) => operationOf(entry, fresh.has(entry) ? undefined : entry.user));
     const text = `${JSON.stringify(frame).slice(0, -1)},"operations":[${list.join()}]}`;
     this.#isDirty = false;
     this.#unconfirmed = 0;
     exchange.unsend = markSent(exchange.entries);
-    const upload = text.length / 20;
-    this.#awaitReceipt(exchange, (RECEIPT_TIMEOUT + upload) * Math.min(1 + this.#failures, 4), upload);
+    this.#watch(exchange, (RECEIPT_TIMEOUT + text.length / 20) * Math.min(1 + this.#failures, 4), () => {
+      this.#isOverdue = true;
+      return unanswered();
+    });
     if (exchange.isOnSocket) return this.#socket.send(text, signal);
     const result = await this.#transport.post('session', text, headers, signal);
     if (result.failure !== undefined) throw result.failure;
@@ -246,45 +243,54 @@ export class Session {
     return result.events;
   }
 
-  /** Chooses the entries of a frame and its headers, and notes the user of the calls that it speaks for. */
-  #prepare(exchange: Exchange, current: Headers): [Entry[], Headers, Credentials] {
-    const latest = this.#users.credentialsOf(current);
-    const [batch, headers] = this.operations.batch(this.#frameMax, current);
-    const calls = this.operations.unacceptedCalls;
-    for (const entry of calls) {
-      const own = (entry.madeWith ??= { headers: current, credentials: latest });
-      if (entry.isTried) continue;
-      entry.user = this.#users.recall(own.headers) ?? own.credentials.user;
-      if ((entry.isTried = haveSameTokens(own.headers, headers))) exchange.fresh.push(entry);
+  /** Gives new headers to the calls whose credentials were rejected, and resolves with the current ones. */
+  async #renew(exchange: Exchange, rejected: Headers): Promise<Headers> {
+    const affected = (): Entry[] =>
+      this.operations.unacceptedCalls.filter(
+        ({ headers }) => headers && credentialsOf(headers) === credentialsOf(rejected),
+      );
+    const hasCalls = affected().length > 0;
+    exchange.isRenewed = true;
+    if (!hasCalls && rejected.has('authorization') && this.#users.ownerOf(rejected) !== undefined)
+      return await this.#transport.headers(true);
+    const { current, isRenewed, attemptsFor } = await this.#users.renew(this.#transport, rejected, hasCalls);
+    exchange.controller.signal.throwIfAborted();
+    exchange.isRenewed = isRenewed;
+    for (const entry of affected()) {
+      entry.user ??= this.#users.ownerOf(entry.headers as Headers);
+      const [headers, ...fallbacks] = attemptsFor(entry.headers as Headers);
+      if (headers === undefined) this.operations.end(entry, USER_UNKNOWN);
+      else Object.assign(entry, { headers, fallbacks: isRenewed ? fallbacks : undefined, isTried: true });
     }
-    const credentials = haveSameTokens(headers, current) ? latest : (calls[0]?.madeWith?.credentials as Credentials);
-    Object.assign(exchange, { headers, current, credentials });
-    return [batch, headers, credentials];
+    return current;
   }
 
-  /** A proxy that buffers responses holds the receipt back for as long as a stream or a slow call is open. */
-  #awaitReceipt(exchange: Exchange, timeLeft: number, upload: number): void {
-    const delay = Math.min(this.#bufferingTimeout + upload, timeLeft);
-    clearTimeout(exchange.timer);
-    exchange.timer = setTimeout(() => {
-      const isSuspect = !exchange.isBrief && !exchange.isOnSocket && this.#link === undefined;
-      const isRepeatable =
-        this.#home !== undefined || exchange.entries.every(({ task }) => task.request.verb === 'follow');
-      if (delay < timeLeft && !(isSuspect && isRepeatable && this.operations.calls.length > 0))
-        return this.#awaitReceipt(exchange, timeLeft - delay, 0);
-      this.#isBuffered ||= isSuspect;
-      this.#onFailure(exchange, unanswered());
-    }, delay);
+  /** Chooses the entries of a frame and its headers, and notes the user of the calls that it speaks for. */
+  #prepare(exchange: Exchange, current: Headers): [Entry[], Headers] {
+    const calls = this.operations.unacceptedCalls;
+    for (const entry of calls) {
+      const own = (entry.headers ??= current);
+      const isRepeat = entry.isTried && !entry.fallbacks && (entry.mayBeAccepted || entry.task.isRepeat);
+      if (isRepeat && entry.user && entry.user === this.#users.recall(own)) entry.headers = replacing(own, current);
+    }
+    const [batch, headers] = this.operations.batch(this.#frameMax, current);
+    exchange.fresh = calls.filter((each) => !each.isTried && haveSameTokens(each.headers as Headers, headers));
+    // A browser's cookie can change while the headers stay the same.
+    const cookieUser = headers.has('authorization') ? undefined : this.#lastUser;
+    for (const entry of exchange.fresh)
+      Object.assign(entry, { isTried: true, user: this.#users.recall(entry.headers as Headers) ?? cookieUser });
+    Object.assign(exchange, { headers, isOutdated: headers !== current });
+    return [batch, headers];
   }
 
   /**
    * Whether to create the session with an empty frame. A first frame that gets no response may have created one that
    * cannot be found again, which costs a stream its values. A cookie does not show whose it is, so the user is learned first.
    */
-  #mustGreet(batch: readonly Entry[], { user, formerUser, headers }: Credentials): boolean {
+  #mustGreet(batch: readonly Entry[], headers: Headers): boolean {
     const has = (verb: string): boolean => batch.some(({ task }) => task.request.verb === verb);
     if (this.#home !== undefined) return false;
-    if (has('ask') && (user ?? formerUser) === undefined && !headers.has('authorization')) return true;
+    if (has('ask') && this.#lastUser === undefined && !headers.has('authorization')) return true;
     // Replicas that are not in one cluster lose a session with every frame.
     return !this.#wasLost && (has('stream') || (has('follow') && has('ask')));
   }
@@ -304,10 +310,6 @@ export class Session {
     if (updates.length > 0 && (this.#unconfirmed += size) > this.#window / 4) this.#onChange(true);
     if (error !== undefined) return this.#onFailure(exchange, error);
     if (!isLast) return;
-    if (this.#isBuffered && !exchange.isOnSocket && performance.now() - (exchange.openedAt as number) > POLL.hold / 2) {
-      this.#isBuffered = false;
-      this.#bufferingTimeout *= 2;
-    }
     this.#retire();
     this.#failures = 0;
     const isBusy = exchange.hasUpdates || this.operations.calls.length > 0;
@@ -317,20 +319,21 @@ export class Session {
 
   #onReceipt(exchange: Exchange, { home, user, accepted, retryAfter, window, canUpgrade }: Receipt): void {
     const { operations } = this;
-    const { credentials, headers } = exchange as Required<Exchange>;
+    const { headers, isBrief } = exchange as Required<Exchange>;
     if (this.#link !== undefined) this.#failures = 0;
     this.#retire();
     this.#link = exchange;
     this.#attempt = this.#cutAt = undefined;
     this.#home = home;
-    this.#owner = user;
+    this.#owner = this.#lastUser = user;
     this.#window = window;
-    this.#isRejected = this.#wasLost = false;
+    this.#rejected = undefined;
+    this.#wasLost = false;
+    this.#isOverdue &&= isBrief;
     this.#misses = 0;
     exchange.openedAt = performance.now();
-    Object.assign(credentials, { user, isRejected: false });
     this.#users.remember(headers, user);
-    for (const entry of exchange.fresh) if ((entry.isTried = isMadeWith(entry, headers))) entry.user = user;
+    for (const entry of exchange.fresh) if ((entry.isTried = hasHeaders(entry, headers))) entry.user = user;
     for (const id of exchange.closed) operations.closed.delete(id);
     for (const entry of operations.entries.values()) {
       const { task } = entry;
@@ -339,6 +342,7 @@ export class Session {
         task.isSent = entry.isAccepted;
         task.lastFailure = retryAfter === undefined ? undefined : OVERLOADED;
         if (entry.isAccepted) entry.user ??= user;
+        if (hasHeaders(entry, headers)) entry.fallbacks = undefined;
       } else if (entry.isAccepted && task.hasConnected) task.report('connected');
     }
     if (retryAfter !== undefined) this.#wait(retryAfter, true);
@@ -389,11 +393,11 @@ export class Session {
       else if (this.#home === undefined) this.operations.restart();
     }
     if (exchange.isOnSocket && this.#attempt === undefined) this.#socket.close();
-    const isOutdated = exchange.headers !== exchange.current;
-    // A guard may forbid the second use of a nonce.
-    const isReplay = isOutdated && exchange.entries.some(({ mayBeAccepted, task }) => mayBeAccepted || task.isRepeat);
-    const isRejected = failure.code === UNAUTHENTICATED || (isReplay && failure.code === FORBIDDEN);
-    if (isRejected) this.#onRejected(exchange as Required<Exchange>, isLink);
+    const { isOutdated } = exchange;
+    // A guard may forbid an old token, or the second use of a nonce.
+    const isRejected = failure.code === UNAUTHENTICATED || (isOutdated && failure.code === FORBIDDEN);
+    if (isRejected && isLink) this.#rejected = exchange.headers;
+    else if (isRejected) this.#onRejected(exchange as Required<Exchange>, failure);
     if (isLink || exchange.isOnSocket || failure.isRetryable) this.#retry(failure);
     else if (isRejected && (isOutdated || !exchange.isRenewed)) this.#noteCut();
     else if (failure.code === 'TROUPE_WEB_TOO_LARGE' && exchange.entries.length > 1) this.#frameMax /= 4;
@@ -402,18 +406,21 @@ export class Session {
     this.#onChange(false);
   }
 
-  #onRejected({ headers, current, credentials, isRenewed }: Required<Exchange>, isLink: boolean): void {
-    for (const entry of isLink ? [] : this.operations.unacceptedCalls)
-      if (areSame(headersOf(entry, current), headers)) entry.rejections++;
-    // Headers that have been replaced since need no further renewal.
-    this.#isRejected = headers === current || (!isRenewed && haveSameTokens(headers, current));
-    credentials.isRejected = true;
+  #onRejected({ headers, isOutdated }: Required<Exchange>, failure: RequestFailure): void {
+    if (!isOutdated) this.#rejected = headers;
+    for (const entry of this.operations.unacceptedCalls.filter((each) => hasHeaders(each, headers))) {
+      if (entry.fallbacks === undefined) this.#rejected = headers;
+      else if (entry.fallbacks.length > 0) entry.headers = entry.fallbacks.shift();
+      else this.operations.end(entry, failure);
+    }
   }
 
   #retry(failure: RequestFailure): void {
     this.#noteCut();
     for (const entry of this.operations.entries.values()) {
       const { task } = entry;
+      // A renewed token may expire during the outage.
+      if (entry.fallbacks?.length === 0) entry.fallbacks = undefined;
       if (task instanceof PendingCall) task.lastFailure = failure;
       else if (task.request.verb === 'stream' && Date.now() - (this.#cutAt ?? Infinity) > this.#timeout)
         this.operations.end(entry, lost(failure.cause));
@@ -425,14 +432,13 @@ export class Session {
   #giveUp(exchange: Exchange, failure: RequestFailure): void {
     const { operations } = this;
     const isAboutEntries =
-      exchange.entries.length > 0 &&
-      (this.#link !== undefined || failure.kind === 'invalid' || exchange.headers !== exchange.current);
+      exchange.entries.length > 0 && (this.#link !== undefined || failure.kind === 'invalid' || exchange.isOutdated);
     // A URL that has worked is not wrong. During a deployment, a proxy may answer with 404 or with a page of its own.
     const isSpared = ({ task, isAccepted }: Entry): boolean =>
       failure.code === NOT_FOUND && (isAccepted || (task as Reader).hasConnected);
     for (const entry of isAboutEntries ? exchange.entries : [...operations.entries.values()])
       if (!isSpared(entry)) operations.end(entry, failure);
-    this.#isRejected = false;
+    this.#rejected = undefined;
     this.#retry(lost());
   }
 
@@ -450,7 +456,7 @@ export class Session {
     this.#page.releaseSlot();
   }
 
-  /** Lets a page that is leaving send its calls now. A request with calls is not aborted, so that `keepalive` applies. */
+  /** Lets the next frame leave now. A request with calls is not aborted, so that `keepalive` applies. */
   #stopWaiting(): void {
     const attempt = this.#attempt;
     if (attempt?.entries.some(({ task }) => task instanceof PendingCall)) attempt.session = undefined;
@@ -482,8 +488,8 @@ export class Session {
     this.#socket.close();
     this.#page.releaseSlot();
     this.#page.listen(false);
-    this.#cutAt = this.#firstHeaders = undefined;
-    this.#isDirty = this.#isRejected = this.#wasLost = false;
+    this.#cutAt = this.#firstHeaders = this.#rejected = undefined;
+    this.#isDirty = this.#wasLost = this.#isOverdue = false;
     this.#failures = 0;
   }
 }
@@ -494,8 +500,14 @@ const OVERLOADED: RequestFailure = {
   message: 'The gateway did not accept the call in time, because too many were sent or waiting. Send less.',
 };
 
-const isMadeWith = ({ madeWith }: Entry, headers: Headers): boolean =>
-  madeWith !== undefined && areSame(madeWith.headers, headers);
+const USER_UNKNOWN: RequestFailure = {
+  code: UNAUTHENTICATED,
+  kind: 'failed',
+  message: "The call's credentials were rejected, and the current ones may be another user's. Repeat it as its user.",
+};
+
+const hasHeaders = (entry: Entry, headers: Headers): boolean =>
+  entry.headers !== undefined && areSame(entry.headers, headers);
 
 function stop({ controller, timer, session }: Exchange): void {
   clearTimeout(timer);

@@ -1,17 +1,15 @@
 /**
- * Keeps a call with the user who made it. It is sent with the headers that it was made with. A retry may need renewed
- * headers, so it names its user, and the gateway rejects it if they are another's.
+ * Keeps a call with the user who made it. It is sent with the headers that it was made with. It takes other credentials
+ * only if the gateway can compare their user with its own, or if the application has returned them as their renewal.
  */
 
-import type { Message } from '../contract.ts';
-import { randomId, type Transport, unreachable } from './transport.ts';
+import type { Transport } from './transport.ts';
 
 /** These headers differ for each request, and name no user. */
 const TRACING = /trace|baggage|request-id|correlation-id/;
 const TOKENS = ['authorization', 'cookie'];
-/** The users of this many sets of headers are remembered. The oldest is forgotten first. */
-const KNOWN_MAX = 32;
-const EMPTY_FRAME = { serial: 1, received: 0, operations: [], closed: [], paused: [] };
+/** The sets of headers and of tokens that are remembered. The oldest is forgotten first. */
+const KNOWN_MAX = 1_000;
 
 const identities = new WeakMap<Headers, string>();
 
@@ -26,58 +24,77 @@ export const areSame = (one: Headers, other: Headers): boolean => identityOf(one
 export const haveSameTokens = (one: Headers, other: Headers): boolean =>
   TOKENS.every((name) => one.get(name) === other.get(name));
 
-/** Returns a call's headers with the current tokens. The others stay, because they may select an account. */
-export function withTokens(own: Headers, current: Headers): Headers {
-  const headers = new Headers([...own].filter(([name]) => !TOKENS.includes(name)));
-  for (const [name, value] of current) if (TOKENS.includes(name)) headers.set(name, value);
-  return headers;
+/** Without a standard token, any header may be the credential. */
+export const credentialsOf = (headers: Headers): string =>
+  TOKENS.some((name) => headers.has(name)) ? TOKENS.map((name) => headers.get(name)).join('\n') : identityOf(headers);
+
+/** Returns a call's headers with some values from `source`. The others stay, because they may select an account. */
+export const replacing = (own: Headers, source: Headers, names: readonly string[] = TOKENS): Headers =>
+  new Headers([
+    ...[...own].filter(([name]) => !names.includes(name)),
+    ...[...source].filter(([name]) => names.includes(name)),
+  ]);
+
+const differences = (one: Headers, other: Headers): string[] =>
+  [...one.keys(), ...other.keys()].filter((name) => one.get(name) !== other.get(name));
+
+export interface Renewal {
+  readonly current: Headers;
+  /** Whether the application was asked to renew. It is not if it had already replaced the rejected tokens. */
+  readonly isRenewed: boolean;
+  /** Returns the headers for a call's next attempts, or none if they could be another user's. */
+  attemptsFor(own: Headers): Headers[];
 }
 
-/** The tokens of a request. Those that the client cannot see, such as a browser's cookies, all look the same. */
-export interface Credentials {
-  readonly headers: Headers;
-  /** The user that the gateway has last reported for them. */
-  user: string | undefined;
-  /** The user of the credentials before these. */
-  readonly formerUser: string | undefined;
-  isRejected: boolean;
+interface Known {
+  user?: string;
+  /** The headers that the renewal of these credentials has changed. */
+  renewed?: readonly string[];
 }
 
 export class Users {
-  readonly #transport: Transport;
-  readonly #known = new Map<string, string>();
-  #last: Credentials | undefined = undefined;
-
-  constructor(transport: Transport) {
-    this.#transport = transport;
-  }
-
-  /** @param headers The latest result of the headers function. */
-  credentialsOf(headers: Headers): Credentials {
-    const last = this.#last;
-    if (last !== undefined && haveSameTokens(last.headers, headers)) return last;
-    return (this.#last = { headers, user: undefined, formerUser: last?.user ?? last?.formerUser, isRejected: false });
-  }
+  /** Credentials that were never accepted share their record with their renewal. */
+  readonly #known = new Map<string, Known>();
 
   remember(headers: Headers, user: string): void {
-    const known = this.#known.set(identityOf(headers), user);
-    if (known.size > KNOWN_MAX) known.delete(known.keys().next().value as string);
+    for (const key of [identityOf(headers), credentialsOf(headers)]) this.#recordOf(key).user = user;
   }
 
+  /** Returns the user that the gateway has last reported for these headers. */
   recall(headers: Headers): string | undefined {
-    return this.#known.get(identityOf(headers));
+    return this.#known.get(identityOf(headers))?.user;
   }
 
-  /** Asks the gateway about earlier credentials, if no response has named their user. @throws (rejects) a failure */
-  async userOf(credentials: Credentials, signal: AbortSignal): Promise<string | undefined> {
-    if (credentials.user === undefined && credentials !== this.#last && !credentials.isRejected) {
-      const frame = JSON.stringify({ session: randomId(), ...EMPTY_FRAME });
-      const result = await this.#transport.post('session', frame, credentials.headers, signal);
-      if (result.failure?.isRetryable) throw unreachable(result.failure.cause);
-      if (result.failure !== undefined) credentials.isRejected = true;
-      else
-        for await (const text of result.events ?? []) credentials.user ??= (JSON.parse(text) as Message).receipt?.user;
-    }
-    return credentials.user ?? (credentials === this.#last ? undefined : credentials.formerUser);
+  /** Like `recall`, but it is enough that the tokens are known. */
+  ownerOf(headers: Headers): string | undefined {
+    return this.recall(headers) ?? this.#known.get(credentialsOf(headers))?.user;
+  }
+
+  /** Compares the headers before and after a renewal, to tell it from a change of user. @throws (rejects) a failure */
+  async renew(transport: Transport, rejected: Headers, hasCalls: boolean): Promise<Renewal> {
+    const [before, again] = await Promise.all([transport.headers(false), transport.headers(false)]);
+    const nonces = differences(before, again).filter((name) => !TOKENS.includes(name));
+    const isRenewed = !hasCalls || haveSameTokens(rejected, before) || !haveSameTokens(before, again);
+    const current = isRenewed ? await transport.headers(true) : again;
+    const record = this.#recordOf(credentialsOf(before));
+    if (record.user === undefined) this.#recordOf(credentialsOf(current), record);
+    const changed = differences(before, current);
+    if (changed.length > 0) record.renewed = changed;
+    const attemptsFor = (own: Headers): Headers[] => {
+      const known = this.#known.get(credentialsOf(replacing(own, before, nonces)));
+      if (known !== record && this.ownerOf(own) === undefined) return [];
+      // New tokens are tried alone first, because the user may have selected another account during the renewal.
+      const tokens = replacing(own, current);
+      const all = replacing(tokens, current, [...changed, ...(known?.renewed ?? [])]);
+      return areSame(tokens, all) ? [all] : [tokens, all];
+    };
+    return { current, isRenewed, attemptsFor };
+  }
+
+  #recordOf(key: string, initial = {}): Known {
+    const known = this.#known;
+    const record = known.get(key) ?? initial;
+    if (known.set(key, record).size > KNOWN_MAX) known.delete(known.keys().next().value as string);
+    return record;
   }
 }
