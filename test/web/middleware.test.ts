@@ -21,13 +21,17 @@ const countingSocket = (headers = {}) =>
     }
   };
 
-it.each(['HTTP', 'a socket'])(
-  'serves a user of express-session and compression over %s, until a logout',
-  async (transport) => {
+it.each([
+  ['HTTP', false],
+  ['HTTP', true],
+  ['a socket', false],
+])(
+  'serves a user of express-session and compression over %s, until a logout; resave: %s',
+  async (transport, resave) => {
     const counts = { started: 0, finished: 0, closed: 0 };
     const { gateway, server, url, clientOf, errors } = await serve({}, (api) =>
       express()
-        .use(compression({ threshold: 0 }), session({ secret: 'test', resave: false, saveUninitialized: false }))
+        .use(compression({ threshold: 0 }), session({ secret: 'test', resave, saveUninitialized: false }))
         .get('/login', (request, response) => response.json(Object.assign(request.session, { user: 'ann' })))
         .get('/logout', (request, response) => request.session.destroy(() => response.json(api.disconnect('ann'))))
         .use((request, response, next) => {
@@ -50,6 +54,7 @@ it.each(['HTTP', 'a socket'])(
     expect((await pages.next()).value.trim()).toBe('1’');
     expect([await ask.post('y'), (await pages.next()).value.trim()]).toEqual([2, '2’']);
     await until(() => transport === 'HTTP' || Socket.receipts > 0, 'the session to move to the socket');
+    await until(() => counts.started - counts.closed === 1, 'the replaced responses to end');
     await fetch(`${url}/../logout`, { headers: { cookie } });
     await expect(pages.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_UNAUTHENTICATED' });
     await until(() => counts.closed === counts.started, 'every response to close');

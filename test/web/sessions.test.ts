@@ -103,6 +103,7 @@ it.each(['authorization', 'cookie'])('never retries a call as another user, with
       throw new TypeError('reset');
     },
   }).room('a');
+  await ask.echo('');
   await expect(ask.post('x')).rejects.toMatchObject({ code: 'TROUPE_WEB_USER_CHANGED', kind: 'outcome-unknown' });
   expect([await ask.post('y'), await system.entity(Room, 'a').ask.post('z')]).toEqual([2, 3]);
 });
@@ -276,11 +277,10 @@ it('resumes a log after its last event, and not from its start, in a new session
   expect(await take(log, 1)).toMatchObject([{ event: '3' }]);
 });
 
-it('warns once about a handler that callTimeout keeps cancelling', async () => {
+it('finishes a handler that is slower than callTimeout, and warns once', async () => {
   const { ann, warnings } = await serve({ callTimeout: 50 });
-  const call = ann.room('a').ask.cancellable(60_000, { timeout: 1_000 });
-  await expect(call).rejects.toMatchObject({ kind: 'outcome-unknown' });
-  const own = () => warnings.filter((fields) => 'route' in (fields as object));
-  await until(() => own().length > 0);
-  expect(own()).toEqual([{ route: 'room.cancellable', callTimeout: 50 }]);
+  expect(await ann.room('a').ask.cancellable(500)).toBe(1);
+  expect(warnings.filter((fields) => 'route' in (fields as object))).toEqual([
+    { route: 'room.cancellable', callTimeout: 50 },
+  ]);
 });

@@ -18,7 +18,7 @@ const RECENT_MAX = 10_000;
 
 /** Passes a gateway's calls to their services. */
 export class Calls {
-  readonly #limits: Limits;
+  readonly limits: Limits;
   /** Browsers and proxies resend a request by themselves if its connection is reset, without setting `isRepeat`. */
   readonly #recent = new Set<string>();
   readonly #slowRoutes = new Set<string>();
@@ -26,24 +26,24 @@ export class Calls {
 
   constructor(limits: Limits, log: Logger) {
     this.#log = log;
-    this.#limits = limits;
+    this.limits = limits;
   }
 
   async run(route: CallRoute, group: string, name: string, user: GatewayUser, request: CallRequest): Promise<unknown> {
     const { key, input } = request;
-    const admitted = await admit(route, { user, key, name }, input, this.#limits.depth);
+    const admitted = await admit(route, { user, key, name }, input, this.limits.depth);
     const settings = request.requestId === undefined ? {} : { requestId: this.idOf(route, group, admitted, request) };
     return await this.attempt(route, `${group}.${name}`, admitted, settings);
   }
 
-  /** Sends a call once. A route's first timeout is logged, because its retries may never finish either. */
+  /** Sends a call once. A route's first timeout is logged, because a retry may start its handler again. */
   async attempt(
     route: CallRoute,
     label: string,
     admitted: Admitted,
-    settings: Omit<CallSettings, 'timeout'>,
+    settings: Partial<CallSettings>,
   ): Promise<unknown> {
-    const { callTimeout } = this.#limits;
+    const { callTimeout } = this.limits;
     try {
       return await route.call(admitted, { timeout: callTimeout, ...settings });
     } catch (error) {

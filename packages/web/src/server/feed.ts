@@ -2,28 +2,23 @@
 
 import type { ClientHost } from '@troupe/service-kit';
 import { HEARTBEAT, type Update } from '../contract.ts';
+import type { Format } from './formats.ts';
+import { type Batch, Link, type LinkSource } from './link.ts';
 
-/** The stall timeout of a gateway that has closed, in milliseconds. */
-const CLOSING_STALL = 1_000;
-
-export class Feed {
-  /** Closes the connection of a reader that has stalled. */
-  onStall: (() => void) | undefined = undefined;
+export class Feed implements LinkSource {
+  readonly link: Link;
   readonly #host: ClientHost;
-  #stallTimeout: number;
-  /** When the reader was handed a batch, until it asks for the next. */
-  #busySince: number | undefined = undefined;
+  readonly #format: Format;
   #waiting: Update[] = [];
   #taken = Promise.withResolvers<void>();
   #wake: (() => void) | undefined = undefined;
   /** The controller of each stream that has not ended, by its index. */
   readonly #open = new Map<number, AbortController>();
-  #cancelTimer: () => void = () => {};
 
-  constructor(host: ClientHost, stallTimeout: number) {
+  constructor(host: ClientHost, format: Format, stallTimeout: number) {
     this.#host = host;
-    this.#stallTimeout = stallTimeout;
-    this.#watchForStall();
+    this.#format = format;
+    this.link = new Link(host, this, stallTimeout);
   }
 
   /** Adds a stream, and returns a signal that aborts when it ends. */
@@ -50,50 +45,29 @@ export class Feed {
     this.#taken.resolve();
   }
 
-  /** Keeps a stalled reader from delaying the server's shutdown. */
-  shortenStallTimeout(): void {
-    this.#stallTimeout = Math.min(this.#stallTimeout, CLOSING_STALL);
-    if (this.#busySince === undefined) return;
-    // A timer would not fire once the system has stopped.
-    if (this.#host.now() - this.#busySince >= this.#stallTimeout) this.#cut();
-    else this.#watchForStall();
-  }
-
   /** Releases all streams, because the reader has left. */
   close(): void {
     for (const controller of this.#open.values()) controller.abort();
     this.#open.clear();
     this.#waiting = [];
-    this.#cancelTimer();
     this.#taken.resolve();
     this.#wake?.();
   }
 
-  async *batches(): AsyncGenerator<readonly Update[]> {
-    while (this.#open.size > 0 || this.#waiting.length > 0) {
-      this.#cancelTimer();
-      if (this.#waiting.length === 0)
-        await new Promise<void>((resolve) => {
-          this.#wake = resolve;
-          this.#cancelTimer = this.#host.after(HEARTBEAT, resolve);
-        });
-      if (this.#open.size === 0 && this.#waiting.length === 0) return;
-      this.#taken.resolve();
-      this.#taken = Promise.withResolvers();
-      this.#watchForStall();
-      this.#busySince = this.#host.now();
-      yield this.#waiting.splice(0);
-      this.#busySince = undefined;
+  read(deliver: (batch: Promise<Batch | undefined>) => void): void {
+    deliver(this.#take());
+  }
+
+  async #take(): Promise<Batch | undefined> {
+    if (this.#open.size > 0 && this.#waiting.length === 0) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const cancelHeartbeat = this.#host.after(HEARTBEAT, (this.#wake = resolve));
+      await promise;
+      cancelHeartbeat();
     }
-  }
-
-  #watchForStall(): void {
-    this.#cancelTimer();
-    this.#cancelTimer = this.#host.after(this.#stallTimeout, () => this.#cut());
-  }
-
-  #cut(): void {
-    this.close();
-    this.onStall?.();
+    if (this.#open.size === 0 && this.#waiting.length === 0) return undefined;
+    this.#taken.resolve();
+    this.#taken = Promise.withResolvers();
+    return [this.#format.events(this.#waiting.splice(0)), false];
   }
 }

@@ -20,14 +20,14 @@ export async function handleFetch(responder: Responder, request: Request): Promi
   return new Response(typeof body === 'string' ? body : streamOf(body, request.signal), { status, headers });
 }
 
-function streamOf({ feed, chunks }: EventStream, signal: AbortSignal): ReadableStream<Uint8Array> {
-  const close = (): void => feed.close();
+function streamOf({ link, chunks }: EventStream, signal: AbortSignal): ReadableStream<Uint8Array> {
+  const close = (): void => link.close();
   if (signal.aborted) close();
   signal.addEventListener('abort', close);
   return new ReadableStream(
     {
       start(controller) {
-        feed.onStall = () => controller.error(new Error('The gateway closed a stream whose reader had stalled.'));
+        link.onStall = () => controller.error(new Error('The gateway closed a stream whose reader had stalled.'));
       },
       async pull(controller) {
         const { done, value } = await chunks.next();

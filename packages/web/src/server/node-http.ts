@@ -4,8 +4,12 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { alreadyRead } from './body.ts';
 import type { Inbound, Outbound, Responder } from './responder.ts';
 
-/** Express adds these fields. */
-export type NodeRequest = IncomingMessage & { readonly originalUrl?: string; readonly body?: unknown };
+/** Express and express-session add these fields. */
+export type NodeRequest = IncomingMessage & {
+  readonly originalUrl?: string;
+  readonly body?: unknown;
+  sessionID?: string;
+};
 
 const BASE = 'http://gateway';
 
@@ -57,10 +61,10 @@ export async function send(
     }
     const { socket } = request;
     let resume = (): void => {};
-    body.feed.onStall = () => response.destroy();
+    body.link.onStall = () => response.destroy();
     response.on('drain', () => resume());
     response.once('close', () => {
-      body.feed.close();
+      body.link.close();
       resume();
     });
     if (response.destroyed) return;
@@ -72,6 +76,8 @@ export async function send(
           resume = resolve;
         });
     }
+    // With its id, express-session could now save the login session as it was before the logout.
+    if (body.isRevoked()) delete request.sessionID;
     // Middleware such as express-session replaces `end` with a function that takes no callback.
     response.once('finish', () => request.httpVersionMajor === 1 && responder.isClosed && socket.destroySoon());
     response.end();
@@ -79,7 +85,7 @@ export async function send(
     responder.logFailure(error, 'response');
     response.destroy();
   } finally {
-    if (typeof body !== 'string') body.feed.close();
+    if (typeof body !== 'string') body.link.close();
   }
 }
 

@@ -1,6 +1,8 @@
-/** Describes a plain route for the OpenAPI document. */
+/** Describes the plain routes in an OpenAPI document. */
 
-import type { CallRoute, StreamRoute } from '../routes/route.ts';
+import { OpenAPIGenerator } from '@orpc/openapi';
+import { type AnyProcedure, os } from '@orpc/server';
+import type { CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
 import type { Schema } from '../routes/schema.ts';
 
 const STRING = { type: 'string' } as const;
@@ -15,7 +17,18 @@ const FAILURE = {
   }),
 };
 
-export function operationOf(group: string, name: string, { verb, schema }: CallRoute | StreamRoute): object {
+export function documentOf(table: RouteTable, prefix: string): Promise<object> {
+  const router: Record<string, AnyProcedure> = {};
+  for (const [group, routes] of table)
+    for (const [name, route] of routes) {
+      const [method, path] = [route.verb === 'ask' ? 'POST' : 'GET', `/${group}/{key}/${name}`] as const;
+      router[path] = os.route({ method, path, spec: operationOf(group, name, route) }).handler(() => {});
+    }
+  const info = { title: 'Troupe gateway', version: '1' };
+  return new OpenAPIGenerator().generate(router, { info, servers: [{ url: prefix || '/' }] });
+}
+
+function operationOf(group: string, name: string, { verb, schema }: CallRoute | StreamRoute): object {
   const operationId = `${group}.${name}`;
   const input = schema && json(jsonSchemaOf(schema, operationId));
   const parameters: object[] = [{ name: 'key', in: 'path', required: true, schema: STRING }];

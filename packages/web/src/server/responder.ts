@@ -1,24 +1,20 @@
-/** Answers a request, whichever server received it. It checks the origin, the user and the body before oRPC sees it. */
+/** Answers a request, whichever server received it. It checks the origin, the user and the body, and finds the route. */
 
-import { StandardRPCJsonSerializer, StandardRPCSerializer } from '@orpc/client/standard';
-import { OpenAPIGenerator } from '@orpc/openapi';
-import { StandardOpenAPIHandler } from '@orpc/openapi/standard';
-import type { AnyRouter } from '@orpc/server';
-import { StandardRPCHandler } from '@orpc/server/standard';
 import { optionInvalid } from '@troupe/actors';
 import type { ClientHost } from '@troupe/service-kit';
-import { RPC_PATH, SERIALIZERS, type Update } from '../contract.ts';
+import { type CallRequest, RPC_PATH, type StreamRequest } from '../contract.ts';
 import { notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import type { GatewayUser, RouteTable } from '../routes/route.ts';
 import { Exchanges, isSmallFrame } from '../session/exchanges.ts';
 import { Sockets } from '../session/sockets.ts';
-import { readBody } from './body.ts';
+import { parseJson, readBody } from './body.ts';
 import { Calls } from './calls.ts';
 import { failureOf, isTokenError, logFailure, statusOf } from './failures.ts';
-import type { Feed } from './feed.ts';
+import { decodeKey, PLAIN, RPC, rpcInputOf } from './formats.ts';
+import type { Link } from './link.ts';
+import { documentOf } from './openapi.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
-import { isSafeToRetry, plainCallOf, type RequestContext, routersOf, toOrpcError } from './procedures.ts';
 import { Quotas } from './quotas.ts';
 import { type Caller, Revocations } from './revocations.ts';
 import { Streams } from './streams.ts';
@@ -29,7 +25,9 @@ export interface Inbound extends GatewayRequest {
 }
 
 export interface EventStream {
-  readonly feed: Pick<Feed, 'onStall' | 'close'>;
+  readonly link: Link;
+  /** Whether the request's user has been disconnected since it arrived. */
+  readonly isRevoked: () => boolean;
   readonly chunks: AsyncGenerator<string>;
 }
 
@@ -39,11 +37,8 @@ export interface Outbound {
   readonly body: string | EventStream;
 }
 
-const CODEC = { customJsonSerializers: SERIALIZERS };
-const jsonSerializer = new StandardRPCJsonSerializer(CODEC);
-const serializer = new StandardRPCSerializer(jsonSerializer);
-/** `/GROUP/KEY/NAME`, if no part needs decoding. */
-const SIMPLE_PATH = /^\/([\w-]+)\/([^/%]+)\/([\w-]+)$/;
+const PLAIN_PATH = /^\/(?<group>[^/]+)\/(?<key>[^/]*)\/(?<name>[^/]+)$/;
+const RPC_CALL_PATH = new RegExp(`^${RPC_PATH}/ask/(?<group>[^/]+)/(?<name>[^/]+)$`);
 
 export class Responder {
   readonly sockets: Sockets;
@@ -55,9 +50,6 @@ export class Responder {
   readonly #table: RouteTable;
   readonly #host: ClientHost;
   readonly #settings: Settings;
-  readonly #router: AnyRouter;
-  readonly #rpc: StandardRPCHandler<RequestContext>;
-  readonly #plain: StandardOpenAPIHandler<RequestContext>;
 
   constructor(host: ClientHost, settings: Settings, table: RouteTable) {
     const { limits } = settings;
@@ -66,14 +58,11 @@ export class Responder {
     this.#quotas = quotas;
     this.#table = table;
     this.#streams = new Streams(host, table, limits, quotas.streams, this.#revocations);
-    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas }, this.#revocations);
+    const reportsGaps = host.defaults.get('gatewayReportsGaps');
+    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas, reportsGaps }, this.#revocations);
     this.sockets = new Sockets(host, limits, this.#exchanges, (request) => this.#authenticate(request));
     this.#host = host;
     this.#settings = settings;
-    const { rpc, plain } = routersOf(table, calls, this.#streams, host.log);
-    this.#router = plain;
-    this.#rpc = new StandardRPCHandler(rpc, { ...CODEC });
-    this.#plain = new StandardOpenAPIHandler(plain, { ...CODEC, customErrorResponseBodyEncoder: ({ data }) => data });
   }
 
   get isClosed(): boolean {
@@ -96,8 +85,8 @@ export class Responder {
     if (!pathname.startsWith(`${prefix}/`)) return false;
     const path = pathname.slice(prefix.length);
     if (path === '/openapi.json' || path.startsWith(`${RPC_PATH}/`)) return true;
-    const [, group = '', , name = '', ...rest] = path.replace(/\/$/, '').split('/');
-    return rest.length === 0 && this.#table.get(group)?.has(name) === true;
+    const { group = '', name = '' } = PLAIN_PATH.exec(path.replace(/\/$/, ''))?.groups ?? {};
+    return this.#table.get(group)?.has(name) === true;
   }
 
   disconnect(userId: string): void {
@@ -118,8 +107,7 @@ export class Responder {
   }
 
   openapi(): Promise<object> {
-    const info = { title: 'Troupe gateway', version: '1' };
-    return new OpenAPIGenerator().generate(this.#router, { info, servers: [{ url: this.#settings.prefix || '/' }] });
+    return documentOf(this.#table, this.#settings.prefix);
   }
 
   /** Never rejects. */
@@ -134,7 +122,7 @@ export class Responder {
       response = request.method === 'OPTIONS' ? json(200, null) : await this.#dispatch(request, isRpc);
     } catch (error) {
       const failure = failureOf(error, this.#host.log, pathname);
-      response = json(statusOf(failure), isRpc ? serializer.serialize(toOrpcError(failure).toJSON()) : failure);
+      response = json(statusOf(failure), (isRpc ? RPC : PLAIN).failure(failure));
     }
     if (response.status === 429) response.headers['retry-after'] = '1';
     Object.assign(response.headers, cors);
@@ -149,50 +137,51 @@ export class Responder {
     const isSession = url.pathname === this.sessionPath;
     if (method === 'GET' && url.pathname === `${prefix}/openapi.json`) return json(200, await this.openapi());
     if (method === 'GET' && isSession && this.sockets.accept(request, caller)) return json(200, null);
-    // oRPC would accept a GET, which a link can trigger.
     if (isRpc && method !== 'POST') throw notFound();
-    if (method !== 'POST') return await this.#callProcedure(request, caller, undefined, isRpc);
+    if (method !== 'POST') return await this.#route(request, caller, undefined, isRpc);
     const reservation = this.#quotas.waiting.reserve(caller.user.id);
     try {
       const reserve = (bytes: number): unknown => (isSession && isSmallFrame(bytes)) || reservation.growTo(bytes);
       const body = await readBody(headers, request.read, limits.bodyBytes, reserve);
-      if (!isSession) return await this.#post(request, caller, body, isRpc);
+      if (!isSession) return await this.#route(request, caller, body, isRpc);
       // The session counts the calls of a frame by itself.
       reservation.release();
       const link = await this.#exchanges.open(caller, body, this.sockets.isAvailable);
-      return eventStream(link, link.messages('data: ', '\n\n'));
+      return this.#eventStream(caller, link, link.messages('data: ', '\n\n'));
     } finally {
       reservation.release();
     }
   }
 
-  /** Answers a plain call directly, which saves the time of oRPC's handler. Other requests go to that handler. */
-  async #post(request: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
-    const path = request.url.pathname.slice(this.#settings.prefix.length);
-    const [, group = '', key = '', name = ''] = SIMPLE_PATH.exec(path) ?? [];
+  /** Answers a request that has no session. */
+  async #route({ method, url, headers }: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
+    const path = url.pathname.slice(this.#settings.prefix.length).replace(/\/$/, '');
+    if (path === `${RPC_PATH}/subscribe`)
+      return this.#eventStream(caller, this.#streams.openAll(caller, rpcInputOf(body) as StreamRequest[]));
+    const { group = '', key: encoded = '', name = '' } = (isRpc ? RPC_CALL_PATH : PLAIN_PATH).exec(path)?.groups ?? {};
     const route = this.#table.get(group)?.get(name);
-    if (route?.verb !== 'ask') return await this.#callProcedure(request, caller, body, isRpc);
-    const call = plainCallOf(request, key, body);
+    if (route === undefined || method !== (route.verb === 'ask' ? 'POST' : 'GET')) throw notFound();
+    const [format, key, requestId] = [isRpc ? RPC : PLAIN, decodeKey(encoded), headers['idempotency-key']];
     try {
-      return json(200, jsonSerializer.serialize(await this.#calls.run(route, group, name, caller.user, call))[0]);
+      if (route.verb === 'ask') {
+        const call = isRpc ? (rpcInputOf(body) as CallRequest) : { key, input: body, requestId, isRepeat: false };
+        return json(200, format.reply(await this.#calls.run(route, group, name, caller.user, call)));
+      }
+      const input = parseJson(url.searchParams.get('input') ?? '');
+      const stream = { verb: route.verb, group, name, key, input, cursor: headers['last-event-id'] || undefined };
+      return this.#eventStream(caller, await this.#streams.open(caller, stream));
     } catch (error) {
       const failure = failureOf(error, this.#host.log, `${group}.${name}`);
-      const isRetryable = failure.isRetryable && isSafeToRetry(route, call);
-      return json(statusOf(failure), jsonSerializer.serialize({ ...failure, isRetryable })[0]);
+      const isSafeToRetry = route.verb !== 'ask' || (route.isIdempotent && (isRpc || requestId !== undefined));
+      return json(statusOf(failure), format.failure(isSafeToRetry ? failure : { ...failure, isRetryable: false }));
     }
   }
 
-  async #callProcedure(request: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
-    const { method, url, headers } = request;
-    const { prefix } = this.#settings;
-    const context: RequestContext = { request, caller, feed: undefined };
-    const { response } = await (isRpc ? this.#rpc : this.#plain).handle(
-      { method, url, headers, body: async () => body, signal: undefined },
-      { context, prefix: (isRpc ? prefix + RPC_PATH : prefix) as `/${string}` },
-    );
-    if (response === undefined) throw notFound();
-    if (context.feed === undefined) return json(response.status, response.body);
-    return eventStream(context.feed, serverSentEvents(response.body as AsyncIterable<never>, isRpc));
+  #eventStream(caller: Caller, link: Link, chunks = link.messages()): Outbound {
+    // These keep compression middleware and nginx from holding events back.
+    const unbuffered = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' };
+    const body = { link, chunks, isRevoked: () => this.#revocations.lastOf(caller.user.id) > caller.epoch };
+    return { status: 200, headers: { 'content-type': 'text/event-stream', ...unbuffered }, body };
   }
 
   async #authenticate({ headers, url, raw }: GatewayRequest): Promise<GatewayUser> {
@@ -218,25 +207,3 @@ const json = (status: number, value: unknown): Outbound => ({
   headers: { 'content-type': 'application/json', 'cache-control': 'no-store' },
   body: JSON.stringify(value ?? null),
 });
-
-const eventStream = (feed: EventStream['feed'], chunks: EventStream['chunks']): Outbound => ({
-  status: 200,
-  // These keep compression middleware and nginx from holding events back.
-  headers: {
-    'content-type': 'text/event-stream',
-    'cache-control': 'no-store, no-transform',
-    'x-accel-buffering': 'no',
-  },
-  body: { feed, chunks },
-});
-
-async function* serverSentEvents(batches: AsyncIterable<readonly Update[]>, isRpc: boolean): AsyncGenerator<string> {
-  for await (const batch of batches)
-    yield isRpc ? `event: message\ndata: ${JSON.stringify(batch)}\n\n` : batch.map(plainEvent).join('') || ':\n\n';
-}
-
-function plainEvent({ value, cursor, isDone, error }: Update): string {
-  if (error !== undefined) return `event: error\ndata: ${JSON.stringify(error)}\n\n`;
-  if (isDone) return 'event: done\ndata: null\n\n';
-  return `${cursor === undefined ? '' : `id: ${cursor}\n`}${value ? `data: ${JSON.stringify(value[0])}` : ':'}\n\n`;
-}

@@ -6,6 +6,8 @@ import { invalid, notFound, stopping, unauthenticated } from '../errors.ts';
 import type { Admitted, GatewayUser, RouteTable, StreamRoute } from '../routes/route.ts';
 import { failureOf } from './failures.ts';
 import { Feed } from './feed.ts';
+import { type Format, PLAIN, RPC } from './formats.ts';
+import type { Link } from './link.ts';
 import type { Limits } from './options.ts';
 import { type StreamQuota, tooManyStreams } from './quotas.ts';
 import type { Caller, Revocations } from './revocations.ts';
@@ -35,31 +37,26 @@ export class Streams {
   }
 
   /** Opens streams on one connection. Each fails without affecting the others. */
-  openAll(caller: Caller, requests: readonly StreamRequest[]): Feed {
+  openAll(caller: Caller, requests: readonly StreamRequest[]): Link {
     if (!Array.isArray(requests) || !requests.every(isWellFormed)) throw invalid('Expected a list of streams.');
     if (requests.length > this.#limits.streamsPerUser) throw tooManyStreams(this.#limits.streamsPerUser);
-    const feed = this.#newFeed(caller);
+    const feed = this.#newFeed(caller, RPC);
     for (const [index, request] of requests.entries()) {
       const stream = { feed, index, signal: feed.add(index) };
-      void this.#run(stream, request, async () => {
-        this.#register(caller.user, stream);
-        return await this.#admit(caller.user, request);
-      });
+      void this.#run(stream, request, this.#admit(caller.user, stream, request));
     }
-    return feed;
+    return feed.link;
   }
 
   /** Opens one stream. It rejects if the stream is not allowed, so that the response has an error status. */
-  async open(caller: Caller, request: StreamRequest): Promise<Feed> {
-    const feed = this.#newFeed(caller);
+  async open(caller: Caller, request: StreamRequest): Promise<Link> {
+    const feed = this.#newFeed(caller, PLAIN);
     const stream = { feed, index: 0, signal: feed.add(0) };
     try {
-      this.#register(caller.user, stream);
-      const admitted = await this.#admit(caller.user, request);
-      void this.#run(stream, request, async () => admitted);
-      return feed;
+      void this.#run(stream, request, Promise.resolve(await this.#admit(caller.user, stream, request)));
+      return feed.link;
     } catch (error) {
-      feed.close();
+      feed.link.close();
       throw error;
     }
   }
@@ -73,14 +70,14 @@ export class Streams {
     for (const streams of this.#byUser.values())
       for (const { feed } of streams) {
         feed.fail(this.#failure(stopping()));
-        feed.shortenStallTimeout();
+        feed.link.shortenStallTimeout();
       }
   }
 
-  #newFeed(caller: Caller): Feed {
+  #newFeed(caller: Caller, format: Format): Feed {
     this.#revocations.mustBeCurrent(caller);
     if (this.isClosed) throw stopping();
-    return new Feed(this.#host, this.#limits.stallTimeout);
+    return new Feed(this.#host, format, this.#limits.stallTimeout);
   }
 
   #register({ id, expiresAt = Infinity }: GatewayUser, stream: Stream): void {
@@ -98,16 +95,17 @@ export class Streams {
     });
   }
 
-  async #admit(user: GatewayUser, request: StreamRequest): Promise<[StreamRoute, Admitted]> {
+  async #admit(user: GatewayUser, stream: Stream, request: StreamRequest): Promise<[StreamRoute, Admitted]> {
+    this.#register(user, stream);
     const route = this.#table.get(request.group)?.get(request.name);
     if (route === undefined || route.verb === 'ask' || route.verb !== request.verb) throw notFound();
     return [route, await admitStream(this.#host.log, route, user, request, this.#limits.depth)];
   }
 
-  async #run(stream: Stream, request: StreamRequest, start: () => Promise<[StreamRoute, Admitted]>): Promise<void> {
+  async #run(stream: Stream, request: StreamRequest, admission: Promise<[StreamRoute, Admitted]>): Promise<void> {
     const { feed, index, signal } = stream;
     try {
-      const [route, admitted] = await start();
+      const [route, admitted] = await admission;
       await readSource(this.#host, route, admitted, {
         signal,
         cursor: request.cursor,

@@ -6,10 +6,10 @@ import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Message, type Oper
 import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
+import { Link } from '../server/link.ts';
 import type { Caller, Revocations } from '../server/revocations.ts';
 import { admitStream, RETRY, serializer } from '../server/source.ts';
 import { Homes } from './homes.ts';
-import { Link } from './link.ts';
 import type { Admission, Surroundings } from './session.ts';
 import { type Address, type Home, Sessions } from './sessions.ts';
 

@@ -9,7 +9,7 @@ import { deferReply } from '@troupe/actors/host';
 import { isTroupeError } from '@troupe/protocol';
 import type { ClientHost } from '@troupe/service-kit';
 import { HEARTBEAT } from '../contract.ts';
-import type { Batch } from './outbox.ts';
+import type { Batch } from '../server/link.ts';
 import type { Admission, Attached } from './session.ts';
 import type { Address, Home, Sessions } from './sessions.ts';
 

@@ -93,16 +93,14 @@ export class Lane {
   async #retry(call: Call, earlier: Write | undefined, write: Write | undefined): Promise<Item | undefined> {
     const { route, label, admitted, requestId, signal, onSent } = call;
     const host = this.#host;
-    let mayHaveEffect = false;
+    const { callTimeout } = this.#calls.limits;
+    let [mayHaveEffect, timeout] = [false, callTimeout];
     for (let delay = 0; !signal.aborted; earlier = undefined) {
       let failure: Failure | undefined;
       let isSlow = false;
       try {
-        const reply = await this.#calls.attempt(route, label, admitted, {
-          requestId,
-          after: write && earlier?.id,
-          onSent,
-        });
+        const settings = { requestId, timeout, after: write && earlier?.id, onSent };
+        const reply = await this.#calls.attempt(route, label, admitted, settings);
         // A read that has overtaken a write is repeated.
         if (write !== undefined || !earlier?.isRetrying) return { value: [reply], isDone: true };
       } catch (error) {
@@ -118,6 +116,8 @@ export class Lane {
       // A write that has timed out may still be running, and reads do not wait for a running handler.
       if (write !== undefined && !isSlow) write.isRetrying = true;
       await Promise.all([earlier?.finished, failure && pause(host, delay, signal)]);
+      // A timeout aborts the handler, which would never finish if each attempt had the same time.
+      if (isSlow) timeout = Math.max(callTimeout, Math.min(2 * timeout, Math.ceil(call.deadline - host.now())));
     }
     return undefined;
   }

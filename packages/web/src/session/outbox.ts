@@ -3,6 +3,7 @@
 import { assert } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Failure } from '../contract.ts';
+import type { Batch } from '../server/link.ts';
 import type { BufferedBytes } from '../server/quotas.ts';
 import type { Serialized } from '../server/source.ts';
 import type { Permission } from './permission.ts';
@@ -29,9 +30,6 @@ interface Owner {
   readonly isIdle: boolean;
   readonly grantor: string;
 }
-
-/** A message as JSON, and whether it is the link's last. */
-export type Batch = readonly [text: string, isLast: boolean];
 
 const RESOLVED = Promise.resolve();
 const LAST = '"isLast":true';

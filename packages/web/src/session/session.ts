@@ -13,11 +13,12 @@ import { withoutModule } from '../routes/actor.ts';
 import type { Admitted, CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
 import type { Calls } from '../server/calls.ts';
 import { failureOf } from '../server/failures.ts';
+import type { Batch } from '../server/link.ts';
 import type { Limits } from '../server/options.ts';
 import type { Quotas } from '../server/quotas.ts';
 import { readSource, type Serialized, type Sink, serialize } from '../server/source.ts';
 import { type Call, Lane } from './lane.ts';
-import { type Batch, Outbox, WINDOW } from './outbox.ts';
+import { Outbox, WINDOW } from './outbox.ts';
 import { Permission } from './permission.ts';
 
 /** How long a session waits for its client to come back, in milliseconds. */
@@ -35,6 +36,8 @@ export interface Surroundings {
   readonly limits: Limits;
   readonly calls: Calls;
   readonly quotas: Quotas;
+  /** Whether a handler's `follow` fails if it may have lost values, instead of starting again. */
+  readonly reportsGaps: boolean;
 }
 
 /** The result of an operation's checks. */
@@ -221,9 +224,9 @@ export class Session {
    * live stream opened here.
    */
   #onResent({ id, isRepeat }: Operation<string>): void {
-    const { host, table } = this.#surroundings;
+    const { table, reportsGaps } = this.#surroundings;
     const entry = this.#entries.get(id);
-    if (entry === undefined || !isRepeat || !host.defaults.get('gatewayReportsGaps')) return;
+    if (entry === undefined || !isRepeat || !reportsGaps) return;
     const route = table.get(entry.operation.group)?.get(entry.operation.name);
     if (route?.verb !== 'ask' && route?.isLive) this.#finish(entry, { error: this.#failure(gap()) });
   }
@@ -317,9 +320,8 @@ export class Session {
   }
 
   async #stream(entry: Entry, route: StreamRoute, admitted: Admitted, onSent: () => void): Promise<void> {
-    const { host, limits } = this.#surroundings;
+    const { host, limits, reportsGaps } = this.#surroundings;
     const { id, isRepeat, group, name } = entry.operation;
-    const reportsGaps = host.defaults.get('gatewayReportsGaps');
     if (isRepeat && route.isLive && (reportsGaps || route.verb === 'stream')) throw reportsGaps ? gap() : lost();
     let isOvertaken = false;
     // A source that cannot be opened must not block the calls to its key permanently.

@@ -1,8 +1,9 @@
 /** The sessions that one gateway keeps. Its methods take and return plain data, so that other processes can call them. */
 
+import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Frame } from '../contract.ts';
-import type { Batch } from './outbox.ts';
+import type { Batch } from '../server/link.ts';
 import { type Admission, type Attached, Session, type Surroundings } from './session.ts';
 
 /** The idle sessions that are kept in case their last answers were lost, in bytes. The oldest is ended first. */
@@ -121,6 +122,7 @@ export class Sessions implements Home {
     const own = this.#byUser.get(userId) ?? new Map<string, Session>();
     const session = new Session(this.#surroundings, userId, () => {
       this.#unlist(session);
+      assert(own.get(id) === session, 'a session to keep its id until it ends');
       own.delete(id);
       if (own.size === 0) this.#byUser.delete(userId);
     });
@@ -132,5 +134,6 @@ export class Sessions implements Home {
     this.#unlinked.delete(session);
     this.#idleBytes -= this.#idle.get(session) ?? 0;
     this.#idle.delete(session);
+    assert(this.#idle.size > 0 || this.#idleBytes === 0, 'only idle sessions to count as idle');
   }
 }

@@ -8,10 +8,10 @@ import { invalid, webError } from '../errors.ts';
 import type { GatewayUser } from '../routes/route.ts';
 import { parseJson } from '../server/body.ts';
 import { failureOf } from '../server/failures.ts';
+import type { Link } from '../server/link.ts';
 import type { GatewayRequest, Limits } from '../server/options.ts';
 import type { Caller } from '../server/revocations.ts';
 import type { Exchanges } from './exchanges.ts';
-import type { Link } from './link.ts';
 
 /** The part of a socket of `ws` that the gateway uses. */
 export interface WebSocket {
@@ -160,7 +160,7 @@ export class Sockets {
     connection.links.add(link);
     link.onStall = () => connection.socket.terminate();
     try {
-      if (this.#connections.has(connection)) yield* link.messages('', '');
+      if (this.#connections.has(connection)) yield* link.messages();
     } finally {
       connection.links.delete(link);
       link.close();

@@ -1,16 +1,18 @@
-/** The response to one frame. It reads the session's updates until the next frame replaces it. */
+/** A streaming response. It reads a session's updates or a feed, and closes if its reader stalls. */
 
 import type { ClientHost } from '@troupe/service-kit';
 import type { Failure, Message } from '../contract.ts';
-import type { Batch } from './outbox.ts';
 
 /** The stall timeout of a gateway that has closed, in milliseconds. */
 const CLOSING_STALL = 1_000;
 
+/** A message as text, and whether it is the link's last. */
+export type Batch = readonly [text: string, isLast: boolean];
+
 export interface LinkSource {
-  readonly first: Message;
-  /** Delivers undefined if the session cannot be reached. */
-  read(deliver: (batch: Batch | undefined) => void): void;
+  readonly first?: Message;
+  /** Delivers undefined if the source has ended or cannot be reached. */
+  read(deliver: (batch: Batch | undefined | Promise<Batch | undefined>) => void): void;
   close(): void;
 }
 
@@ -35,20 +37,15 @@ export class Link {
     this.#watchForStall();
   }
 
-  /** Yields each message as JSON between two strings. */
-  async *messages(before: string, after: string): AsyncGenerator<string> {
+  /** Yields each message between two strings. */
+  async *messages(before = '', after = ''): AsyncGenerator<string> {
     const { first } = this.#source;
-    for (let batch: Batch | undefined = [JSON.stringify(first), first.isLost === true]; batch !== undefined; ) {
+    let batch: Batch | undefined = first ? [JSON.stringify(first), first.isLost === true] : await this.#read();
+    while (batch !== undefined) {
       this.#busySince = this.#host.now();
       yield before + batch[0] + after;
-      this.#busySince = undefined;
       if (batch[1] || this.#isClosed) return;
-      batch =
-        this.#last ??
-        (await new Promise<Batch | undefined>((resolve) => {
-          this.#interrupt = resolve;
-          this.#source.read(resolve);
-        }));
+      batch = this.#last ?? (await this.#read());
     }
   }
 
@@ -71,6 +68,11 @@ export class Link {
     this.#cancelTimer?.();
     this.#interrupt?.(undefined);
     this.#source.close();
+  }
+
+  #read(): Promise<Batch | undefined> {
+    this.#busySince = undefined;
+    return new Promise((resolve) => this.#source.read((this.#interrupt = resolve)));
   }
 
   #watchForStall(): void {

@@ -1,0 +1,54 @@
+/** The two formats of requests without a session: plain JSON, and oRPC's, which `troupe/client` uses. */
+
+import { StandardRPCSerializer } from '@orpc/client/standard';
+import { ORPCError } from '@orpc/server';
+import type { Failure, Update } from '../contract.ts';
+import { invalid } from '../errors.ts';
+import { statusOf } from './failures.ts';
+import { serializer } from './source.ts';
+
+export interface Format {
+  reply(value: unknown): unknown;
+  failure(failure: Failure): unknown;
+  /** Returns server-sent events. Without updates, that is a heartbeat. */
+  events(updates: readonly Update[]): string;
+}
+
+const rpc = new StandardRPCSerializer(serializer);
+const toJson = (value: unknown): unknown => serializer.serialize(value)[0];
+
+export const RPC: Format = {
+  reply: (value) => rpc.serialize([value]),
+  failure: (data) =>
+    rpc.serialize(new ORPCError(data.code, { status: statusOf(data), message: data.message, data }).toJSON()),
+  events: (updates) => `event: message\ndata: ${JSON.stringify(rpc.serialize(updates))}\n\n`,
+};
+
+export const PLAIN: Format = {
+  reply: toJson,
+  failure: toJson,
+  events: (updates) => (toJson(updates) as Update[]).map(plainEvent).join('') || ':\n\n',
+};
+
+export function rpcInputOf(body: unknown): unknown {
+  try {
+    return rpc.deserialize(body) ?? {};
+  } catch {
+    throw invalid('The input is malformed.');
+  }
+}
+
+/** A key that is not validly percent-encoded is taken literally. */
+export function decodeKey(key: string): string {
+  try {
+    return decodeURIComponent(key);
+  } catch {
+    return key;
+  }
+}
+
+function plainEvent({ value, cursor, isDone, error }: Update): string {
+  if (error !== undefined) return `event: error\ndata: ${JSON.stringify(error)}\n\n`;
+  if (isDone) return 'event: done\ndata: null\n\n';
+  return `${cursor === undefined ? '' : `id: ${cursor}\n`}${value ? `data: ${JSON.stringify(value[0])}` : ':'}\n\n`;
+}
