@@ -1,5 +1,6 @@
 /** The request ids and tells of steps. */
 import { defineEntity } from 'troupe/entity';
+import { attach, defineQueue } from 'troupe/queue';
 import { type StepAttempt, StepRejection } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
 import { setUpApplication } from './fixtures/application.ts';
@@ -9,7 +10,13 @@ const HOUR = 3_600_000;
 const once = { retry: { attempts: 1 } };
 const Sum = defineEntity(import.meta, 'Sum', {
   init: () => ({ sum: 0 }),
-  on: { add: (state, n: number) => (state.sum += n), subtract: (state, n: number) => (state.sum -= n) },
+  on: {
+    add: (state, n: number) => (state.sum += n),
+    subtract: (state, n: number) => (state.sum -= n),
+    set: (state, n: number) => (state.sum = n),
+    fail: () => Promise.reject(new Error('no')),
+    erase: (_state, _none: undefined, ctx) => ctx.erase(),
+  },
 });
 
 async function setUp(body: Parameters<typeof define>[0]) {
@@ -86,6 +93,31 @@ describe.each(['ask', 'send'] as const)('a run that is deleted and begun again, 
   });
 });
 
+it("a deduplication id with a step's uniqueKey outlasts its window until the step has ended", async () => {
+  const Emails = defineQueue<number>(import.meta, 'Emails');
+  const repeats: boolean[] = [];
+  let deduplicationId = '';
+  const mail = async ({ ctx, uniqueKey }: StepAttempt) => {
+    deduplicationId = `receipt-${uniqueKey}`;
+    const { isDuplicate } = await (await attach(ctx)).enqueue(Emails, 1, { deduplicationId });
+    if (repeats.push(isDuplicate) < 3) throw new Error('HTTP 503');
+  };
+  const kit = await setUpApplication({
+    queues: [Emails],
+    workflows: [define((flow) => flow.step('mail', mail, once))],
+  });
+  const id = await kit.app.workflows.begin('W', 0);
+  for (const hasTraffic of [false, true, true]) {
+    await kit.system.advance(100);
+    await kit.restart(48 * HOUR);
+    if (hasTraffic) await kit.app.queues.enqueue(Emails, 0);
+    await kit.system.advance(100);
+    await kit.app.workflows.retry('W', id);
+  }
+  expect(repeats).toEqual([false, true, true]);
+  expect(await kit.app.queues.get(Emails, { deduplicationId })).toBeUndefined();
+});
+
 describe('the tell of a step', () => {
   it('precedes its later asks, and is applied once although the step is interrupted', async () => {
     const seen: number[] = [];
@@ -114,6 +146,51 @@ describe('the tell of a step', () => {
     await kit.restart();
     await kit.system.advance(100);
     expect(await kit.sum()).toBe(2);
+  });
+
+  it.each(['', 'Sum'])('is applied once on each side of a checkpoint, while saves of %j fail', async (brokenType) => {
+    let isFirst = true;
+    const kit = await setUp((flow) =>
+      flow.step('count', async ({ ctx, checkpoint, heartbeat }) => {
+        if (checkpoint === undefined) {
+          ctx.tell(Sum, '').add(1);
+          await ctx.sleep(10).then(() => heartbeat('first'));
+        }
+        ctx.tell(Sum, '').add(10);
+        if (isFirst) await never();
+      }),
+    );
+    kit.disk.brokenType = brokenType;
+    await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(100);
+    [isFirst, kit.disk.brokenType] = [false, ''];
+    await kit.restart();
+    await kit.system.advance(60_000);
+    expect(await kit.sum()).toBe(11);
+  });
+
+  it('does not overtake an earlier one whose save has failed', async () => {
+    const kit = await setUp((flow) =>
+      flow.step('set', async ({ ctx }) => {
+        ctx.tell(Sum, '').set(1);
+        await ctx.sleep(5_000);
+        ctx.tell(Sum, '').set(2);
+      }),
+    );
+    kit.disk.brokenType = 'Sum';
+    await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(100);
+    kit.disk.brokenType = '';
+    await kit.system.advance(60_000);
+    expect(await kit.sum()).toBe(2);
+  });
+
+  it('is logged if its handler throws, and does not prevent an erase', async () => {
+    const kit = await setUp((flow) => flow.step('pay', ({ ctx }) => ctx.tell(Sum, '').fail()));
+    await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(100);
+    await kit.ask.erase();
+    expect(kit.logged('a tell to an entity failed')).toHaveLength(1);
   });
 
   it('is saved before the result, and a failed save uses no attempt', async () => {

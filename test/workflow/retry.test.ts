@@ -1,5 +1,5 @@
 /** The ways out of a run that an outage has parked. */
-import type { Flow } from 'troupe/workflow';
+import type { Flow, StepAttempt } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { define, setUp } from './fixtures/kit.ts';
 
@@ -31,7 +31,11 @@ it.each<[string, Body, unknown]>([
   ['together', (flight, hotel) => Promise.all([flight, hotel]), ['flight', 'hotel']],
   ['one by one', async (flight, hotel) => [await flight, await hotel], ['flight', 'hotel']],
   ['with Promise.any', (flight, hotel) => Promise.any([flight, hotel]), 'flight'],
-  ['with an error of its own', (flight) => flight.catch(() => Promise.reject(new Error('no trip'))), 'flight'],
+  [
+    'with an error that has it as its cause',
+    (flight) => flight.catch((cause) => Promise.reject(new Error('no trip', { cause }))),
+    'flight',
+  ],
   [
     'after other operations',
     (_flight, hotel, flow) =>
@@ -56,6 +60,29 @@ it.each([0, 60_000])(
     expect(kit.logged('a retry cannot repeat')).toMatchObject([{ fields: { step: 'flight' } }]);
   },
 );
+
+it('a retry does not repeat a step whose error was caught before a bug, and logs how to repeat it', async () => {
+  const kit = await retried(async (flight) => (await flight.catch(() => undefined as never)).length);
+  expect(await kit.get()).toMatchObject({ status: 'parked', error: { name: 'TypeError' } });
+  expect(kit.logged('has caught')).toMatchObject([{ fields: { step: 'flight' } }]);
+});
+
+it('does not park a step whose shard gets a new owner after each of many failed saves', async () => {
+  const running: (() => void)[] = [];
+  const work = ({ signal }: StepAttempt) => new Promise<void>((end) => running.push(end)).then(() => signal.aborted);
+  const kit = await setUp(define((flow) => flow.step('work', work)));
+  await kit.begin();
+  for (let round = 0; round < 6; round++) {
+    kit.disk.failsSave = true;
+    await kit.settle(kit.workflows.send('W', 'r', 'unsaved'));
+    kit.disk.failsSave = false;
+    await kit.restart();
+    running.shift()?.();
+    await kit.system.advance(15_000);
+  }
+  running.shift()?.();
+  expect(await kit.result()).toBe(false);
+});
 
 it('logs each time that a parked run makes its schedule skip', async () => {
   const kit = await setUp(define(() => Promise.reject(new TypeError('a bug'))));

@@ -184,6 +184,8 @@ export interface Renewal extends Pick<AttemptReport, 'index' | 'failures' | 'gen
   readonly starts: number;
   /** Set if the attempt was aborted, and should start again. */
   readonly isInterrupted: boolean;
+  /** Set if its function has ended without ending its thread, so that the step is no suspect. */
+  readonly hasSurvived?: boolean;
 }
 
 export interface RunProtocol {

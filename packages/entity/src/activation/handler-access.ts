@@ -31,7 +31,7 @@ export function servedSince(ctx: BackgroundContext): number {
 export const handlesMessage = (ctx: EntityContext): boolean => gateOf(ctx).isMessage;
 
 /** Makes background work the attempt of a workflow's step. Its entity must answer `mayRepeat(step)`. */
-export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: () => string): StepCalls =>
+export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: StepCalls['attempt']): StepCalls =>
   (gateOf(ctx).step = new StepCalls(gateOf(ctx), step, attempt));
 
 /** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */

@@ -34,6 +34,7 @@ import { Marks, senderOf } from './marks.ts';
 import { RECOVERY_DELAY } from './outbox.ts';
 import { messageSize } from './outgoing.ts';
 import type { Receiver } from './parties.ts';
+import { orderError } from './request-order.ts';
 import { encodeReply } from './requests.ts';
 import { SetAside } from './set-aside.ts';
 import { isStaged, StagedTells } from './staged-tells.ts';
@@ -206,7 +207,8 @@ export class Inbox {
     const earlier =
       work.requestId === undefined
         ? undefined
-        : contents.replyTo(requestKind, work.requestId, digest, work.origin?.step);
+        : (contents.replyTo(requestKind, work.requestId, digest, work.origin?.step) ??
+          orderError(contents.requests, work.origin));
     if (earlier instanceof Error) return activation.output(work, [Outcome.Error, earlier]);
     if (message.op === 'deliver') {
       const marks = (this.marks ??= new Marks({}));
@@ -228,7 +230,7 @@ export class Inbox {
       return work.answer([Outcome.Error, actorError('TROUPE_MAILBOX_FULL', text)]);
     } else if (work.requestId !== undefined)
       contents.remember(requestKind, work.requestId, digest, encodeReply(undefined), work.origin?.step);
-    if (message.op === 'send') this.push(['', kind, 0, 0, payload, context], false);
+    if (message.op === 'send') this.push([message.from ?? '', kind, 0, 0, payload, context], false);
     // Its sender could not stage it, and it must not overtake the rows that are waiting.
     else if (isStaged(activation, message.from, activation.id))
       (this.staged ??= new StagedTells()).add(activation, activation.id, message);
@@ -323,7 +325,12 @@ export class Inbox {
 
   private onFailed(message: InboxRow, err: unknown): void {
     const { activation } = this;
-    const [, kind] = message;
+    const [from, kind] = message;
+    // Released programs expect no set-aside message from the tell of a step. It would make `ctx.erase` throw.
+    if (namespaceOf(from) === 'workflow' && namespaceOf(activation.id) === 'entity') {
+      activation.log.warn({ kind, from, err }, 'a tell to an entity failed');
+      return this.shift(message);
+    }
     const now = activation.now();
     this.setAside ??= new SetAside(undefined, activation.optionalCollection());
     const id = this.setAside.add(message, err, now, [activation.epoch, activation.surroundings.nextSerial()]);

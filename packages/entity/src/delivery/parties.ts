@@ -9,6 +9,7 @@ import type { Need } from '../routing/placement.ts';
 import type { Answer } from '../routing/protocol.ts';
 import type { Inbox } from './inbox.ts';
 import type { Outbox } from './outbox.ts';
+import type { Requests } from './requests.ts';
 import type { Step, Work } from './work.ts';
 
 /** Takes back the count of an attempt, in this activation or a later one. @returns whether the count was there */
@@ -64,6 +65,7 @@ export interface Receiver<Context = unknown> extends Party {
   readonly contents: {
     readonly isBlank: boolean;
     readonly outbox: Outbox | undefined;
+    readonly requests: Requests | undefined;
     requestKind(kind: string, work: Work, digest: number | undefined): string;
     replyTo(kind: string, requestId: string, digest: number | undefined, step?: StepId): Uint8Array | Error | undefined;
     remember(kind: string, requestId: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void;

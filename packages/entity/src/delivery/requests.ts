@@ -40,6 +40,8 @@ const IF_UNDECLARED = 1_472;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
 
+const stepOf = (request: Request): StepId | undefined => request[6];
+
 let noReply: Uint8Array | undefined;
 
 export class Requests {
@@ -82,7 +84,7 @@ export class Requests {
 
   /** Resolves with whether a step can still repeat a call. */
   async hasRepeatable(): Promise<boolean> {
-    return (await findRepeatable(this.activation.kernel, [...this.recent.values()])).size > 0;
+    return (await findRepeatable(this.activation.kernel, [...this.recent.values()], stepOf)).size > 0;
   }
 
   /** Whether the compensation of a step has called this entity. */
@@ -166,7 +168,7 @@ export class Requests {
   private async renew(expired: readonly Request[], releasePage: (() => void) | undefined): Promise<void> {
     const { activation } = this;
     this.isChecking = true;
-    const repeatable = await findRepeatable(activation.kernel, expired);
+    const repeatable = await findRepeatable(activation.kernel, expired, stepOf);
     this.isChecking = false;
     if (activation.isClosed) return;
     const renewed: [string, Request][] = [];

@@ -42,6 +42,8 @@ export interface Origin {
 /** A message from `ref.send`. */
 export interface DurableSend {
   readonly op: 'send';
+  /** The `type/key` of the run, for the tell of a step. */
+  readonly from?: string;
   readonly kind: string;
   readonly payload: Uint8Array;
   readonly context: MessageContext | undefined;

@@ -202,7 +202,8 @@ export class IntakeClient {
         const value = decodeOn(this.kernel, 'queue', item) as RememberedId | string | null;
         const earlier =
           typeof value === 'string' ? parseNote(value, state.offset + settings.deduplicationWindow) : value;
-        if (earlier !== null && earlier[2] > now) found.results.set(message, repeatOf(message, earlier));
+        if (earlier !== null && (earlier[2] > now || message.step !== undefined))
+          found.results.set(message, repeatOf(message, earlier));
         else {
           found.ignored.push(item);
           if (earlier !== null) found.expiredIds.set(message, earlier[0]);

@@ -4,6 +4,7 @@
  * plain queue has one lane with an empty name.
  */
 
+import type { StepId } from '@troupe/entity/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { WorkPolicy } from '@troupe/service-kit/internal';
 
@@ -148,7 +149,7 @@ export interface DeadEntry extends Entry {
 /** Exists while an ordering key has a message. The later ones are blocked, with the numbers from `head` up to `tail`. */
 export type Chain = [head: number, tail: number];
 
-export type RememberedId = [id: number, digest: string, expiresAt: number];
+export type RememberedId = [id: number, digest: string, expiresAt: number, step?: StepId];
 
 export const pad = (number: number): string => String(number).padStart(16, '0');
 

@@ -1,5 +1,7 @@
 /** A message before the queue has stored it. */
 
+import type { StepId } from '@troupe/entity/internal';
+
 /** The options of a new message. */
 export interface MessageOptions {
   /** How long the message waits before its first delivery, in milliseconds. A negative delay means now. @default 0 */
@@ -35,6 +37,8 @@ export interface NewMessage {
   readonly deduplicationId: string | undefined;
   /** Identifies the payload and the ordering key, if there is a deduplication id. */
   readonly digest: string | undefined;
+  /** The workflow step whose `uniqueKey` is in the deduplication id. The window does not apply to its repeats. */
+  readonly step?: StepId;
   /** The earlier message with the deduplication id, if the producer has found its window ended and acknowledged this one. */
   readonly expiredId?: number | undefined;
   /** Whether a staged message has a note, from which other producers may learn the id that the database gives it. */

@@ -6,6 +6,7 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityContext } from '@troupe/entity';
 import { encodeValue, kernelOf, tellReliably } from '@troupe/entity/extension';
+import { stepNamedBy } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { createError, mustBeInteger } from '@troupe/service-kit';
 import { isCompensationKey } from '@troupe/service-kit/internal';
@@ -27,7 +28,7 @@ export function newMessage(
   kind: 'queue' | 'topic',
   target: QueueDefinition<unknown> | DurableTopic<unknown>,
   value: unknown,
-  options: MessageOptions,
+  options: MessageOptions & { readonly signal?: AbortSignal | undefined },
 ): NewMessage {
   const { orderingKey: key, priority = 0 } = options;
   if (target?.kind !== kind)
@@ -45,7 +46,19 @@ export function newMessage(
       .digest('base64');
   const lanes = target.kind === 'topic' ? target.lanes : undefined;
   const context = captureContext(kernel);
-  return { payload, delay, runAt, priority, context, key, deduplicationId, digest: digest?.slice(0, 22), lanes };
+  const message = {
+    payload,
+    delay,
+    runAt,
+    priority,
+    context,
+    key,
+    deduplicationId,
+    digest: digest?.slice(0, 22),
+    lanes,
+  };
+  const step = options.deduplicationId && stepNamedBy(options.deduplicationId, options.signal);
+  return step ? { ...message, step } : message;
 }
 
 function timingOf(kernel: BareKernel, { delay, runAt }: MessageOptions): Pick<NewMessage, 'delay' | 'runAt'> {

@@ -22,6 +22,7 @@ import { type AddResult, type NewMessage, repeatOf } from '../data/new-message.t
 import { storeError } from '../data/stored-error.ts';
 import { idConflict } from '../errors.ts';
 import { Lane } from '../lanes/lane.ts';
+import { checkStepIds, type ExpiredId, STEP_CHECK } from './step-ids.ts';
 
 /** The most messages in one call. */
 export const BATCH_MAX: Threshold = threshold('queue.admission.batchMax', 256, [1, 2, 5]);
@@ -52,7 +53,7 @@ export interface Admitted {
 interface Known {
   readonly lanes: readonly Lane[];
   readonly items: Map<string, unknown>;
-  readonly expired: readonly [key: string, id: string][];
+  readonly expired: readonly ExpiredId[];
   readonly purgeAt: number;
 }
 
@@ -150,10 +151,13 @@ async function read(
   }
   const items = new Map(await Promise.all([...keys].map(async ([key, from]) => [key, await from.get(key)] as const)));
   const now = queueTime(state, ctx.now()) - age;
-  if (state.purgeAt > now) return { lanes, items, expired: [], purgeAt: state.purgeAt };
+  if (state.purgeAt > now || ctx.hasBackground(STEP_CHECK))
+    return { lanes, items, expired: [], purgeAt: state.purgeAt };
   const prefix = '#e/';
-  const expired = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX.value });
-  const [next] = await ctx.items.range({ prefix, after: expired.at(-1)?.[0], limit: 1 });
+  const page = await ctx.items.range<string>({ prefix, before: KEYS.expiry(now + 1), limit: 2 * BATCH_MAX.value });
+  const [next] = await ctx.items.range({ prefix, after: page.at(-1)?.[0], limit: 1 });
+  const stepOf = async (id: string) => (await ctx.items.get<RememberedId>(KEYS.id(id)))?.[3];
+  const expired = await Promise.all(page.map(async ([key, id]) => ({ key, id, step: await stepOf(id) })));
   return { lanes, items, expired, purgeAt: next === undefined ? Infinity : Number(next[0].split('/')[1]) };
 }
 
@@ -181,8 +185,10 @@ class Admission {
     const usesClock = kernelOf(ctx).use(Defaults).get('messageIdsFromClock');
     this.idMin = usesClock ? Math.min(Math.floor(ctx.now() * 1_000), CLOCK_ID_MAX) : 0;
     this.sharesIds = hasIntake(kernelOf(ctx));
-    state.purgeAt = purgeAt;
-    for (const [key, id] of expired) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
+    const { ofSteps, others = [] } = Object.groupBy(expired, ({ step }) => (step ? 'ofSteps' : 'others'));
+    if (ofSteps === undefined) state.purgeAt = purgeAt;
+    else checkStepIds(settings, ofSteps, ctx);
+    for (const { key, id } of others) for (const each of [key, KEYS.id(id)]) ctx.items.delete(each);
   }
 
   /** Returns undefined unless an earlier message has the deduplication id. */
@@ -191,12 +197,13 @@ class Admission {
     if (deduplicationId === undefined) return undefined;
     const earlier = this.known.get(KEYS.id(deduplicationId)) as RememberedId | undefined;
     if (earlier === undefined || earlier[0] === expiredId) return undefined;
-    return earlier[2] > this.now - ageOf(appended, this.ctx) ? repeatOf(message, earlier) : undefined;
+    const isRepeat = message.step !== undefined || earlier[2] > this.now - ageOf(appended, this.ctx);
+    return isRepeat ? repeatOf(message, earlier) : undefined;
   }
 
   /** Returns the id of the new message. */
   store(message: NewMessage, appended?: AppendedMessage): number {
-    const { deduplicationId, digest, key } = message;
+    const { deduplicationId, key } = message;
     const entry = this.entryOf(message, appended);
     for (const lane of this.lanes)
       if (key === undefined) lane.add(entry, undefined);
@@ -204,8 +211,7 @@ class Admission {
         const chain = KEYS.chain(lane.name, key);
         this.known.set(chain, lane.add(entry, this.known.get(chain) as Chain | undefined));
       }
-    if (deduplicationId !== undefined)
-      this.remember(deduplicationId, entry.id, digest as string, ageOf(appended, this.ctx));
+    if (deduplicationId !== undefined) this.remember(deduplicationId, entry.id, message, ageOf(appended, this.ctx));
     return entry.id;
   }
 
@@ -245,12 +251,12 @@ class Admission {
     return { ...entry, ...(priority && { priority }), ...(context && { context: isInline ? context : true }) };
   }
 
-  private remember(deduplicationId: string, id: number, digest: string, age: number): void {
+  private remember(deduplicationId: string, id: number, { digest = '', step }: NewMessage, age: number): void {
     const { items } = this.ctx;
     const key = KEYS.id(deduplicationId);
     const former = this.known.get(key) as RememberedId | undefined;
     const expiresAt = this.now - age + this.settings.deduplicationWindow;
-    const remembered: RememberedId = [id, digest, expiresAt];
+    const remembered: RememberedId = step ? [id, digest, expiresAt, step] : [id, digest, expiresAt];
     if (former !== undefined) items.delete(KEYS.expiry(former[2], deduplicationId));
     items.put(key, remembered);
     items.put(KEYS.expiry(expiresAt, deduplicationId), deduplicationId);

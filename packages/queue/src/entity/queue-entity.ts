@@ -41,6 +41,7 @@ import { type Admitted, admit, admitCommitted, findFullLane } from './admission.
 import { hasMovedIntake, mustNotOvertake, takeIntake, takeMovedIntake } from './intake.ts';
 import { type SignedIds, toSignedIds } from './legacy/signed-ids.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
+import { settleStepIds } from './step-ids.ts';
 
 /** The counts of a queue or of a subscription. */
 export interface QueueStats {
@@ -163,6 +164,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         exchange(state, laneOf(state, request.lane, ctx), request, ctx),
       ),
       holders: holdersOf,
+      settleStepIds,
       recover: moving(async (state, process: string, ctx) => {
         for (const name of settings.lanes.keys())
           if (state.lanes.has(name) && (await recoverFrom(laneOf(state, name, ctx), process))) return true;

@@ -1,6 +1,5 @@
 /** One attempt of a step or a compensation. It runs as background work of its run, and reports its end with an ask. */
 
-import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
 import { Defaults, TimeSlice } from '@troupe/actors/internal';
 import type { BackgroundContext } from '@troupe/entity';
@@ -179,9 +178,20 @@ export class Attempt {
     lastingWorkOf(task).running.add(this);
     try {
       await this.callAndReport(task, shared);
+    } catch (error) {
+      if (this.isDone && this.pending.progress !== undefined && hasLostShard(task) && !isStopping(task, 'workflow'))
+        this.reportSurvival(task.key);
+      throw error;
     } finally {
       this.onEnded();
     }
+  }
+
+  /** The next owner of a lost shard cannot distinguish a failed save from a crash of this thread. */
+  private reportSurvival(id: string): void {
+    const { ask } = runRef(this.kernel, this.run.workflow, id);
+    const renewal = { ...this.reportOf({}), starts: this.pending.starts, isInterrupted: true, hasSurvived: true };
+    outside(this.kernel, () => void ask.renew(renewal, { timeout: LEASE.length }).catch(() => {}));
   }
 
   private async callAndReport(task: BackgroundContext, shared: Attempts): Promise<void> {
@@ -193,7 +203,7 @@ export class Attempt {
     this.isDone = true;
     await this.calls?.flush();
     // A step may return early when it is aborted. A later attempt must not take that for its result.
-    if (report.error !== undefined || !hasOnlyLostShard(task)) throwIfAborted(task);
+    if (report.error !== undefined || mayBeAffected(task) || !hasLostShard(task)) throwIfAborted(task);
     if (report.error === undefined) node.keepResult(id, report);
     else if (!report.isRejected && !report.isUnstorable && isStopping(task, 'workflow')) {
       // The stop may have caused the failure. The attempt stays in flight, and is repeated after the stop.
@@ -247,7 +257,7 @@ export class Attempt {
   }
 
   private async call(task: BackgroundContext): Promise<AttemptReport> {
-    const { index, name, kind, failures, hasCheckpoint } = this.pending;
+    const { index, name, kind, hasCheckpoint } = this.pending;
     const onUnhandled = (err: unknown): void =>
       task.log.error({ step: name, err }, 'a step left a rejection unhandled');
     const slice = this.kernel.use(TimeSlice);
@@ -258,9 +268,8 @@ export class Attempt {
       this.startedAt = this.kernel.timers.now();
       throwIfAborted(task);
       const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
-      // An attempt that resumes from a checkpoint sends other messages than the one before it.
-      const attempt = (): string => `${context.uniqueKey}/${failures}/${saved ? hash('sha256', saved) : ''}`;
-      this.calls = beginStep(task, stepIdOf(this.run.workflow, task.key, this.run, this.pending), attempt);
+      this.calls = beginStep(task, stepIdOf(this.run.workflow, task.key, this.run, this.pending), context);
+      if (saved) this.calls.onCheckpoint(saved);
       this.allowance = Math.min(this.plan.policy.timeout, this.plan.heartbeatTimeout ?? Infinity);
       slice.beginCall(this.allowance);
       result = await containRejections({ onUnhandled }, () => this.plan.call(context));
@@ -329,11 +338,14 @@ export class Attempt {
     if (checkpoint === undefined || this.isDone) return Promise.resolve();
     const isQueued = this.checkpoint !== undefined;
     this.checkpoint = encode(`the checkpoint of '${this.pending.name}'`, checkpoint, BYTES_MAX.progress);
+    this.calls?.onCheckpoint(this.checkpoint);
     if (isQueued) return this.saving as Promise<void>;
     const save = async (): Promise<void> => {
       const message = this.reportOf({ value: this.checkpoint });
       this.checkpoint = undefined;
       try {
+        // An attempt that resumes from this checkpoint would not repeat the earlier tells.
+        await this.calls?.flush();
         await runRef(this.kernel, this.run.workflow, task.key).ask.checkpoint(message, {
           ...UNLIMITED,
           signal: internalSignalOf(task),
@@ -354,9 +366,9 @@ export class Attempt {
   }
 }
 
-/** Whether an attempt has lost its shard, for example after a failed save, and has run as if it had not. */
-const hasOnlyLostShard = (task: BackgroundContext): boolean =>
-  isAbandoned(task) && !mayBeAffected(task) && isTroupeError(task.signal.reason, 'TROUPE_ENTITY_MOVED');
+/** Whether an attempt has lost its shard, for example after a failed save. */
+const hasLostShard = (task: BackgroundContext): boolean =>
+  isAbandoned(task) && isTroupeError(internalSignalOf(task).reason, 'TROUPE_ENTITY_MOVED');
 
 function handled(promise: Promise<void>): Promise<void> {
   promise.catch(() => {});

@@ -80,6 +80,7 @@ function interrupt(pending: Pending): void {
 /** Returns whether an attempt on a former owner may continue, or the change to the run if that attempt has stopped. */
 export function onRenewal(state: RunState, renewal: Renewal, ctx: Run['ctx']): boolean | ((run: Run) => void) {
   const pending = pendingFor(state, renewal);
+  if (renewal.hasSurvived && pending?.progress !== undefined) pending.progress.crashes = 0;
   if (pending?.leasedUntil === undefined || pending.starts !== renewal.starts || !isInFlight(pending)) return false;
   if (renewal.isInterrupted)
     return (run) => (isCancelled(state, pending) ? giveUp(run, pending, undefined) : interrupt(pending));

@@ -28,6 +28,10 @@ const LATE_AFTER = 1_000;
 /** The decisions of a turn that has been annulled. */
 const VOID: Decisions = { commands: [], isVoid: true };
 const RANDOM_STEPS = 2 ** 30;
+const CAUGHT =
+  "a retry does not repeat a step whose error the function has caught: to repeat it, rethrow that error or make it the new error's cause";
+const ACTED_ON =
+  'a retry cannot repeat a step, because the function has acted on its failure: handle the error in the code, or cancel the run';
 
 /** Returns the run's execution, after it has been given all recorded turns. */
 export async function replay(run: Run, turns: readonly Turn[]): Promise<Execution> {
@@ -133,15 +137,11 @@ async function holdsError(run: Run, execution: Execution, turns: readonly Turn[]
     run.park(storeError(thrown));
     return true;
   }
-  // The function may have replaced the error of this turn's step with its own.
   const at = source === undefined ? state.applied : turns.findIndex(({ input }) => input === source);
   const failure = turns[at]?.input as Outcome;
-  const isFailure = source !== undefined || (failure.error !== undefined && !failure.isUnstorable);
-  if (!isFailure || !failure.attempts || at >= (state.retriedTurns ?? 0)) run.park(storeError(error));
-  else if (at < state.applied && !(await replaysWithout(run, turns, at))) {
-    const text =
-      'a retry cannot repeat a step, because the function has acted on its failure: handle the error in the code, or cancel the run';
-    run.ctx.log.warn({ step: failure.error?.step }, text);
+  if (failure.error === undefined || !failure.attempts || at >= (state.retriedTurns ?? 0)) run.park(storeError(error));
+  else if (source === undefined || (at < state.applied && !(await replaysWithout(run, turns, at)))) {
+    run.ctx.log.warn({ step: failure.error.step }, source === undefined ? CAUGHT : ACTED_ON);
     run.park(storeError(error));
   } else {
     run.memory.execution = undefined;
