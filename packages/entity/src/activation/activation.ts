@@ -214,7 +214,9 @@ export class Activation implements Sender, Receiver<CallContext> {
   /** Answers a call and runs `sends` once everything so far is saved. */
   output(work: Work, answer: Answer, sends: Output['sends'] = NONE): void {
     this.outputs.add({ work, answer, sends });
-    this.surroundings.onOutput(this);
+    // A wait for a run shares the save of the running handler. Confirming the epoch for it would delay that save.
+    const isRunBusy = this.namespace === 'workflow' && this.state.writer !== undefined;
+    if (!isRunBusy || this.type.handlers.get(work.kind ?? '')?.mode !== 'stream') this.surroundings.onOutput(this);
   }
 
   /** Writes the record, and then calls `then`. */

@@ -99,7 +99,8 @@ export function reportChange(
   by: string,
   kind?: string,
 ): boolean {
-  if (Buffer.compare(tryEncode(state), bytes) === 0) return false;
+  // The handlers of runs and queues are Troupe's own, and the check costs as much as a commit.
+  if (entity.namespace !== 'entity' || Buffer.compare(tryEncode(state), bytes) === 0) return false;
   entity.log.warn({ kind }, `${by} changed the state of an entity; only a running handler's changes are saved`);
   return true;
 }

@@ -262,7 +262,8 @@ function itemWrites(db: Database, log: Logger): Pick<EntityStore, 'save' | 'clos
       try {
         return await (isPlain ? save(db, sql.save, changes) : save(db, sql.saveItems, changes, cleared, ...columns));
       } finally {
-        needsSweep ||= cleared.length > 0;
+        // An index row has no items, and every run deletes one.
+        needsSweep ||= changes.some((change) => clearsItems(change) && !change.type.includes('#'));
         if (needsSweep && !isClosing) sweeping ??= sweep();
       }
     },
