@@ -21,6 +21,7 @@ import type { Delivery } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { Progress } from '../waiting.ts';
 import { AttachedTells } from './attached-tells.ts';
+import { HeldReplies } from './held-replies.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
 import { isStaged, StagedTells } from './staged-tells.ts';
@@ -45,6 +46,7 @@ export class Outbox {
   bytes = 0;
   /** The saver takes these with the next change. */
   staged: StagedTells | undefined = undefined;
+  replies: HeldReplies | undefined = undefined;
   private readonly activation: Sender;
   /** The last message for each receiver. */
   private readonly tails = new Map<string, Outgoing>();
@@ -125,6 +127,8 @@ export class Outbox {
     if (message.status === 'removed') return;
     message.isRepeated = message.status === 'waiting';
     message.status = 'in-flight';
+    if (!message.isRepeated && this.mayBeOvertaken(message))
+      (this.replies ??= new HeldReplies(this.activation.kernel)).waitFor(message);
     if (this.backlog === undefined && this.canTransmit) this.transmit(message);
     else (this.backlog ??= new Fifo()).push(message);
   }
@@ -152,6 +156,14 @@ export class Outbox {
   private stages(to: string): boolean {
     const { activation } = this;
     return activation.surroundings.kind === 'durable' && isStaged(activation, activation.id, to) && !this.tails.has(to);
+  }
+
+  /** Whether a call through a handle takes another path. Within one thread, it follows the message. */
+  private mayBeOvertaken({ to }: Outgoing): boolean {
+    const { activation } = this;
+    const { kernel, id, isClosed } = activation;
+    if (namespaceOf(id) !== 'entity' || namespaceOf(to) === 'entity' || isClosed) return false;
+    return kernel.index !== 0 || kernel.nodes.remote !== undefined || isStaged(activation, id, to);
   }
 
   private get canTransmit(): boolean {
@@ -231,6 +243,8 @@ export class Outbox {
     const { activation } = this;
     if (receipt === 'accepted') {
       this.remove(message);
+      this.replies?.onAccepted();
+      assert(!this.isEmpty || !this.replies?.isHolding, 'an empty outbox to hold no reply');
       this.progressAt = activation.kernel.timers.now();
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
       activation.kernel.use(Progress).notify();
@@ -239,12 +253,15 @@ export class Outbox {
     } else if (receipt === 'stale') this.renumber(message);
     else {
       message.status = 'waiting';
+      // A receiver that stages its messages is full only until its next save.
+      if (err !== undefined || !isStaged(activation, activation.id, message.to)) this.replies?.giveUp();
       if (!this.isRetryPending) this.retryLater(message, err);
     }
   }
 
   private renumber(stale: Outgoing): void {
     const { to } = stale;
+    this.replies?.giveUp();
     const renewed = this.remove(this.tails.get(to) as Outgoing).map(({ kind, payload, context, position }) =>
       Object.assign(new Outgoing(to, kind, payload, context), { position, isRenumbered: true }),
     );

@@ -228,7 +228,9 @@ export class Saver {
           activation.log.warn({ err }, 'an entity could not send a message');
         }
       }
-      work.answer(answer);
+      const replies = work.reply && activation.contents.outbox?.replies;
+      if (replies?.isHolding) replies.add(work.answer.bind(work, answer));
+      else work.answer(answer);
     }
     this.progress.notify();
   }

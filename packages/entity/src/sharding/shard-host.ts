@@ -435,7 +435,10 @@ export class ShardHost implements Surroundings, KernelListener {
     shard.isOpen = false;
     shard.held?.bounceAll();
     this.streams.closeAll((activation) => shard.activations.has(activation));
-    for (const activation of shard.activations) for (const work of activation.close()) work.answer(bounce);
+    for (const activation of shard.activations) {
+      activation.contents.outbox?.replies?.giveUp();
+      for (const work of activation.close()) work.answer(bounce);
+    }
   }
 
   /** Any entity in memory may have had a part in the lost commit, so all are loaded again. */
