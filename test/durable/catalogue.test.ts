@@ -314,6 +314,22 @@ describe('a definition without a host, beside hosts of others', () => {
 });
 
 describe('a running job', () => {
+  it.each([0, 500])('is not repeated if its client stops %i ms after the last host', (delay) =>
+    simulate({ a: { queues: [Emails] } }, async (world) => {
+      await join(world, 'a');
+      await world.call(
+        'web',
+        ({ app }) => void app.queues.consume(Emails, () => world.sleep(6_000), { concurrency: 64, grace: 10_000 }),
+      );
+      await each(world, ({ app }, key) => app.queues.enqueue(Emails, key));
+      await world.sleep(500);
+      const drain = (name: string) => world.call(name, ({ system }) => system.drain(20_000), { timeout: 30_000 });
+      await Promise.all([drain('a'), world.sleep(delay).then(() => drain('web'))]);
+      await world.restart('a');
+      expect((await world.call('a', ({ app }) => app.queues.stats(Emails))).completed).toBe(KEYS.length);
+    }),
+  );
+
   it.each([0, 1_500])('is not repeated if the other host of its queue stops %i ms after its own', (delay) =>
     simulate({ chats: { entities: [Chat] }, a: { queues: [Emails] }, b: { queues: [Emails] } }, async (world) => {
       await join(world, 'chats', 'a', 'b');

@@ -35,7 +35,7 @@ const EMPTY_STATE = pack(new Uint8Array(0));
 
 export interface Coordinating extends PeerProtocol {
   readonly store: OpenEntityStore;
-  readonly departure: { waitFor(work: Promise<unknown>): void };
+  readonly departure: { waitFor(work: Promise<unknown>, holders: () => Promise<readonly string[]>): void };
   readonly poller: Poller | undefined;
   /** Set while the other processes are known to use another store. */
   readonly wrongStore: unknown;

@@ -19,36 +19,41 @@ export class Departure {
   private readonly local: LocalShards;
   private readonly peers: Peers | undefined;
   private readonly catalogue: Catalogue;
+  private readonly waitsForSteps: boolean;
   private work: Promise<unknown> | undefined = undefined;
+  private holders = async (): Promise<readonly string[]> => [];
 
   constructor(kernel: BareKernel, local: LocalShards, peers: Peers | undefined, catalogue: Catalogue) {
     this.kernel = kernel;
     this.local = local;
     this.peers = peers;
     this.catalogue = catalogue;
+    this.waitsForSteps = peers !== undefined && kernel.use(Defaults).get('finishesStepsOnStop');
   }
 
   /** Returns a function that gives the time that steps have left, in a stop that begins now. */
   budget(timeout: number): () => number {
     const { timers } = this.kernel;
-    const waits = this.peers !== undefined && this.kernel.use(Defaults).get('finishesStepsOnStop');
-    const end = timers.now() + (waits ? timeout * SHARE : 0);
+    const end = timers.now() + (this.waitsForSteps ? timeout * SHARE : 0);
     return () => Math.max(0, end - timers.now());
   }
 
-  /** Adds work that ends by itself, and needs a host for its results. */
-  waitFor(work: Promise<unknown>): void {
+  /** Adds work that ends by itself, and needs a host for its results. `holders` finds the processes that run jobs. */
+  waitFor(work: Promise<unknown>, holders: () => Promise<readonly string[]>): void {
+    this.holders = holders;
     this.work ??= work.finally(() => (this.work = undefined));
   }
 
   /** Waits for steps and jobs until other hosts can save their results. No further step starts meanwhile. */
   async finishInPlace(timeLeft: () => number, timeout: number): Promise<void> {
     const { kernel } = this;
-    const end = kernel.timers.now() + timeout * SHARE;
+    const startedAt = kernel.timers.now();
+    const end = startedAt + timeout * SHARE;
     do {
       if (timeLeft() === 0 || (await this.local.finishWork(Math.min(GRACE, timeLeft())))) {
         if (this.work !== undefined) await within(kernel, GRACE, this.work);
-        else if (this.hasDependents && kernel.timers.now() < end) await sleep(kernel, PEER_POLL);
+        else if (kernel.timers.now() < end && (this.hasDependents || (await this.hasBusyClients(startedAt))))
+          await sleep(kernel, PEER_POLL);
         else return;
       }
       await this.peers?.refreshAgain();
@@ -60,6 +65,13 @@ export class Departure {
     const own = typesOf(this.catalogue);
     const leaving = this.peers?.all.filter(({ status, isInContact }) => status.isLeaving && isInContact) ?? [];
     return leaving.some(({ status }) => typesOf(status.catalogue).some((type) => own.includes(type)));
+  }
+
+  /** Whether a client runs jobs and is stopping too, or may be about to. Any other keeps its results for the next host. */
+  private async hasBusyClients(startedAt: number): Promise<boolean> {
+    if (!this.peers?.hasClients || this.hasSuccessors) return false;
+    const clients = await this.peers.clientsAmong(await this.holders());
+    return clients.some(({ isStopping }) => isStopping || this.kernel.timers.now() < startedAt + GRACE);
   }
 
   private get hasSuccessors(): boolean {

@@ -138,6 +138,17 @@ export class Peers {
     this.clients.add(client);
   }
 
+  get hasClients(): boolean {
+    return this.clients.size > 0;
+  }
+
+  /** Resolves with the statuses of those processes that are clients, and answer. */
+  async clientsAmong(processes: readonly string[]): Promise<PeerStatus[]> {
+    const refs = [...this.clients].filter((ref) => processes.includes(this.cluster.processOf(ref)));
+    const asks = refs.map((ref) => ref.ask.status(undefined, { timeout: STATUS_TIMEOUT }).catch(() => []));
+    return (await Promise.all(asks)).flat();
+  }
+
   /** Resolves when the clients have no call in flight to a former owner. An unresponsive client delays it only briefly. */
   async notifyClients(): Promise<void> {
     await Promise.all(this.clients.values().map((ref) => this.notify(ref)));

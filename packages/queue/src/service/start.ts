@@ -42,6 +42,7 @@ export interface StartOptions extends AttachOptions, PlacementOptions, Pick<Enti
 }
 
 const MOVE_TIMEOUT = 5_000;
+const HOLDERS_TIMEOUT = 1_000;
 const NAME_DEFAULT = 'queues';
 
 /**
@@ -83,11 +84,12 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     consumers.isStoreInMemory = storage === 'memory';
     if (queues.length > 0 && has('restore')) host.defaults.warn('messageIdsFromClock');
     const handle = new Queues(lifetime, entities, queues);
+    const holders = (): Promise<string[]> => findHolders(system, queues);
     const beforeShutdown = async (phase: ShutdownPhase): Promise<void> => {
       const closing = consumers.closeAll(host);
       // A drain waits for the consumers as it does for actors, within its timeout.
       if (phase === 'stopping') await closing;
-      else partOf(system.kernel, CoordinatorLink, 'queue').coordinator?.departure.waitFor(closing);
+      else partOf(system.kernel, CoordinatorLink, 'queue').coordinator?.departure.waitFor(closing, holders);
     };
     lifetime.onClose(host.beforeShutdown(beforeShutdown));
     lifetime.onClose(host.beforeNodeRemoval((node) => consumers.closeAll(host, node)));
@@ -102,6 +104,17 @@ export function queuePart(system: System, queues: QueueDefinitions, storage: unk
     return handle;
   };
   return { entities, open };
+}
+
+/** Resolves with the processes whose consumers have messages. */
+async function findHolders({ kernel }: System, queues: QueueDefinitions): Promise<string[]> {
+  const asks = queues.map(({ entity }) =>
+    entity
+      .refOn(kernel as never, '')
+      .ask.holders(undefined, { timeout: HOLDERS_TIMEOUT })
+      .catch(() => []),
+  );
+  return (await Promise.all(asks)).flat();
 }
 
 /** Waits until each topic has moved away from a host that lacks one of its subscriptions. */
