@@ -3,6 +3,7 @@
 import { encodeValue } from '@troupe/entity/extension';
 import { decodeSaved, encodeRecord, type StagedMessage, shardOfId } from '@troupe/entity/internal';
 import pg from 'pg';
+import { pino } from 'pino';
 import { type ClusterRole, createSystem } from 'troupe';
 import { start } from 'troupe/durable';
 import * as entity from 'troupe/entity';
@@ -178,6 +179,22 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
       await web.workflows.send(Pair, id, 'next', 'handle');
       expect(await web.workflows.result(Pair, id)).toEqual(['entity', 'handle']);
     }
+  });
+
+  it('deletes a run only after the begin that was committed for it', async () => {
+    await using worker = await join('deleted', 'host');
+    await committed((transaction) => worker.workflows.begin(Pair, undefined, { id: 'a', transaction }));
+    await expect(worker.workflows.delete(Pair, 'a')).rejects.toMatchObject({ code: 'TROUPE_WORKFLOW_NOT_FINISHED' });
+  });
+
+  it("logs once that no host lists the queue of an entity's jobs", async () => {
+    const lines: string[] = [];
+    const logger = pino({ level: 'warn' }, { write: (line) => void lines.push(line) });
+    await using system = await createSystem({ logger, handleSigterm: false, defaults: '0.4' });
+    const storage = { postgres: { connectionString: server.connectionString, table: 'forgotten' } };
+    await start(system, { entities: [Sender], storage });
+    for (const text of ['a', 'b']) await system.entity(Sender, 'a').ask.send(text);
+    expect(lines.filter((line) => line.includes('waits for a host with the definition queue:Jobs'))).toHaveLength(1);
   });
 
   it('starts the runs of one concurrency key in order, however they were begun', async () => {

@@ -287,9 +287,10 @@ export class Workflows extends EntityServiceHandle {
    */
   async delete(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<boolean> {
     this.#mustBeOpen();
-    mustBeId(id);
     const [name, limits] = [this.#nameOf(workflow), limitsOf('workflows.delete', options)];
-    return await deleteRun(this.#lifetime.host, this.#kernel, { workflow: name, id }, limits);
+    return await this.#inOrder(name, id, limits, () =>
+      deleteRun(this.#lifetime.host, this.#kernel, { workflow: name, id }, limits),
+    );
   }
 
   /**

@@ -76,6 +76,8 @@ export class Coordinator implements Coordinating, KernelListener {
   private last: Promise<unknown> = Promise.resolve();
   /** The shards that calls are waiting for, while this system claims on demand. */
   private readonly needed = new Set<number>();
+  /** The types whose staged rows have been reported to wait for a host. */
+  private readonly unhosted = new Set<string>();
   private isRoundQueued = false;
   private hasResumed = false;
   private hasReportedNoHost = false;
@@ -301,9 +303,16 @@ export class Coordinator implements Coordinating, KernelListener {
     const fenced = await this.store.save(changes);
     for (const { dueAt, staged } of changes) {
       if (dueAt !== undefined) this.reminders.expect(dueAt);
-      if (staged) for (const type of new Set(staged.map(([to]) => to))) this.poller?.wake(type.replace(DIRECT, ''));
+      if (staged) for (const type of new Set(staged.map(([to]) => to))) this.onStaged(type.replace(DIRECT, ''));
     }
     return fenced;
+  }
+
+  private onStaged(type: string): void {
+    this.poller?.wake(type);
+    if (this.hasHostFor(type)) this.unhosted.delete(type);
+    else if (this.unhosted.size < this.unhosted.add(type).size)
+      this.kernel.host.log.warn({ type }, `saved work waits for a host with ${describeNeed({ type })}`);
   }
 
   /** Tells the peer that serves a type in a shard about new staged rows. It also polls, so this may fail. */

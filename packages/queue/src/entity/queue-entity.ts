@@ -78,6 +78,9 @@ type Lookup = { readonly lane: string; readonly target: number | string; readonl
 type Pause = { readonly lane: string; readonly isPaused: boolean };
 type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>;
 
+/** The subscription may have been removed, and would then fill the store if it still got messages. */
+const UNLISTED =
+  'this host does not list a subscription, which gets messages only from publishers that do: list it in every process, unless it was removed';
 const LIST_PAGE = threshold('queue.queue-entity.listPage', 128, [1, 2, 5]);
 
 export interface QueueProtocol {
@@ -133,7 +136,9 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         for (const [name, lane] of state.lanes) state.lanes.set(name, { ...newLane(), ...lane });
         state.lanes.forEach(boundCounts);
         checkLocators(state);
-        for (const name of state.lanes.keys()) if (settings.lanes.has(name)) extendLeases(laneOf(state, name, ctx));
+        for (const name of state.lanes.keys())
+          if (settings.lanes.has(name)) extendLeases(laneOf(state, name, ctx));
+          else if (kernelOf(ctx).nodes.remote !== undefined) ctx.log.warn({ subscription: name }, UNLISTED);
         return expectItems(ctx) && !hasIntake(kernelOf(ctx)) ? takeMoved(state, undefined, ctx) : undefined;
       },
     },
