@@ -4,6 +4,7 @@
  */
 
 import type { MessageContext } from '@troupe/actors';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { type Attachments, PART_BYTES } from '../data/attachments.ts';
 import { escapeId, type OutboxRange, pack, unescapeId, unpack } from '../data/record.ts';
 import { shardOfId } from '../routing/placement.ts';
@@ -12,7 +13,7 @@ import { Outgoing } from './outgoing.ts';
 type Row = readonly [to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined];
 
 /** A handler with more bytes of tells stages none, because they would not fit in one save. */
-export const STAGED_BYTES_MAX: number = 2 ** 22;
+export const STAGED_BYTES_MAX: Threshold = threshold('entity.attached-tells.stagedBytesMax', 2 ** 22, [256, 1_024]);
 
 export class AttachedTells {
   bytes = 0;
@@ -29,7 +30,7 @@ export class AttachedTells {
 
   /** Stores the tells of a handler, and resolves with them in the order in which they must be added and sent. */
   async write(all: readonly Outgoing[]): Promise<Outgoing[]> {
-    const fits = all.reduce((sum, { size }) => sum + size, 0) <= STAGED_BYTES_MAX;
+    const fits = all.reduce((sum, { size }) => sum + size, 0) <= STAGED_BYTES_MAX.value;
     const { staged = [], tells } = Object.groupBy(all, ({ to }) => (fits && this.stages(to) ? 'staged' : 'tells'));
     if (tells === undefined) return staged;
     // A receiver or a shard that is down then leaves few ranges behind.

@@ -182,11 +182,10 @@ export class Inbox {
   private async readStaged(ids: readonly StagedId[]): Promise<[StagedId, InboxRow][]> {
     const { kernel, type, key } = this.activation;
     const rows = await routerFor(kernel, type.name).coordinator.call(0, { op: 'entity-staged', type: type.name, ids });
-    return (rows as StagedRow[]).map(({ id, message }) => {
+    return (rows as StagedRow[]).flatMap(({ id, message }): [StagedId, InboxRow][] => {
       const staged = this.activation.decode(message) as StagedMessage;
       const payload = encodeValue('payload', messageOfStaged(staged));
-      assert(staged[1] === key, 'a staged row to be taken by its own receiver');
-      return [id, ['', staged[2], 0, 0, payload, staged[4]]];
+      return staged[1] === key ? [[id, ['', staged[2], 0, 0, payload, staged[4]]]] : [];
     });
   }
 
@@ -216,7 +215,7 @@ export class Inbox {
       const sender = senderOf(message);
       const receipt =
         marks.check(sender, message) ??
-        (this.isFull || this.lacksMemory || (this.staged?.bytes ?? 0) >= STAGED_BYTES_MAX ? 'retry' : undefined);
+        (this.isFull || this.lacksMemory || (this.staged?.bytes ?? 0) >= STAGED_BYTES_MAX.value ? 'retry' : undefined);
       if (receipt !== undefined) return answer(receipt);
       marks.set(sender, message.sequence);
     } else if (earlier !== undefined) return answer('accepted');

@@ -70,10 +70,9 @@ export async function askEntity<T>(
 
 /** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */
 export function waitsForHost(kernel: BareKernel, namespace: Namespace, type: string): boolean {
-  const defaults = kernel.use(Defaults);
-  if (defaults.get('acceptsWorkWithoutHost')) return false;
+  if (partOf(kernel, StagingLink, namespace).acceptsWorkWithoutHost) return false;
   callStaging(kernel, namespace, 'hasHostFor', type).then(
-    (hasHost) => hasHost || defaults.warn('acceptsWorkWithoutHost'),
+    (hasHost) => hasHost || kernel.use(Defaults).warn('acceptsWorkWithoutHost'),
     () => {},
   );
   return true;

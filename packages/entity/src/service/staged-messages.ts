@@ -63,10 +63,9 @@ export async function tellInTransaction(owner: ClientOwner, client: SqlTransacti
       'PostgreSQL, with a role that may create or use the tables *_staged and *_staged_format',
       'other storage, or a role without these privileges',
     );
-  const defaults = kernel.use(Defaults);
-  await stage(client, link.target, rowOf(owner, tell), defaults.get('requiresOpenTransaction'));
+  await stage(client, link.target, rowOf(owner, tell), link.requiresOpenTransaction);
   if ((client as { getTransactionStatus?(): unknown }).getTransactionStatus?.() === 'I')
-    defaults.warn('requiresOpenTransaction');
+    kernel.use(Defaults).warn('requiresOpenTransaction');
   await callStaging(kernel, namespaceOf(type), 'wake', type).catch((error: unknown) => {
     if (isTroupeError(error, 'TROUPE_STORAGE_OWNER')) throw error;
   });
@@ -96,15 +95,9 @@ export async function askOrStage(
   const isOrdered = orderHookOf(kernel, type) !== undefined;
   const asked = await whileHosted(owner, namespace, type, async (noHost) => {
     const own = { ...limits, signal: limits.signal ? AbortSignal.any([limits.signal, noHost]) : noHost };
+    const followed = isOrdered ? undefined : key;
     const wait = (timeout: number) =>
-      callStaging(
-        kernel,
-        namespace,
-        'untilTaken',
-        type,
-        isOrdered ? undefined : key,
-        Math.min(BACKLOG_WAIT, timeout / 2),
-      );
+      callStaging(kernel, namespace, 'untilTaken', type, followed, Math.min(BACKLOG_WAIT, timeout / 2));
     if ((isOrdered || checks) && !(await limitedCall(host, `'${kind}'`, own, wait))) return false;
     return await ask(own).then(() => true);
   }).catch(async (error: unknown) => {
@@ -171,12 +164,7 @@ export function followStaged(
     // The caller's own timeout ends first.
     await callStaging(kernel, namespace, 'untilTaken', type, key, timeout + BACKLOG_WAIT);
     if (!isForRead || !clusterSupports(kernel, '0.5')) return;
-    const take = {
-      type,
-      key,
-      kind: null,
-      payload: { op: 'take', ids: [], until: 'handled', isRepeated: false } satisfies Take,
-    };
-    while (!(await askEntity(kernel, take).catch(() => true)));
+    const payload: Take = { op: 'take', ids: [], until: 'handled', isRepeated: false };
+    while (!(await askEntity(kernel, { type, key, kind: null, payload }).catch(() => true)));
   });
 }

@@ -45,6 +45,7 @@ export class StoredDefinitions {
   private readonly kernel: BareKernel;
   private readonly settings: HostSettings;
   private readonly coordinator: Coordinator;
+  private readonly degrades: boolean;
   private isRecorded = false;
   private gone: ReadonlyMap<string, Holding> = new Map();
   private checkedAt = Number.POSITIVE_INFINITY;
@@ -56,6 +57,7 @@ export class StoredDefinitions {
     this.kernel = kernelOf(lifetime.host.owner);
     this.settings = settings;
     this.coordinator = coordinator;
+    this.degrades = this.kernel.use(Defaults).get('waitsForCode');
   }
 
   /** Never rejects. @param waits Whether the store can answer before other processes have started. */
@@ -79,13 +81,12 @@ export class StoredDefinitions {
   private async findings(timeout: number): Promise<Findings> {
     const { kernel, settings } = this;
     if (kernel.timers.now() - this.checkedAt > FRESH_FOR) await within(kernel, timeout / 2, this.check());
-    const degrades = kernel.use(Defaults).get('waitsForCode');
     const gone = [...this.gone].filter(([type]) => !this.coordinator.hasHostFor(type));
     const parts = gone.map(([type, holding]) => ({
       type: 'definitions' as const,
       kind: settings.kind,
       name: `${settings.name}/${type}`,
-      state: degrades && holding === 'work' ? ('degraded' as const) : ('ok' as const),
+      state: this.degrades && holding === 'work' ? ('degraded' as const) : ('ok' as const),
       reason: describe(type, holding),
     }));
     return { parts };

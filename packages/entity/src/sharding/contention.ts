@@ -5,8 +5,7 @@
  */
 
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import { Defaults } from '@troupe/actors/internal';
-import { isEnforced } from '../safeguards.ts';
+import { isEnforced, Safeguards } from '../safeguards.ts';
 import { ANNOUNCE_PERIOD, type OtherSystems, type Presence, RECONNECT_TIME } from '../store/entity-store.ts';
 import { storeError } from '../store/errors.ts';
 import { sleep } from '../waiting.ts';
@@ -65,7 +64,7 @@ export class Contention {
   async mustBeAlone(): Promise<void> {
     const { kernel, presence } = this;
     if (presence === undefined || this.cluster !== undefined) return;
-    if (this.others.listAge < RECONNECT_TIME && kernel.use(Defaults).get('rejectsSharedTables')) {
+    if (this.others.listAge < RECONNECT_TIME && kernel.use(Safeguards).has('rejectsSharedTables')) {
       await sleep(kernel, Math.ceil(RECONNECT_TIME - this.others.listAge));
       await this.refresh(presence);
     }

@@ -19,7 +19,7 @@ const RETRY = 1_000;
 const SLEEP_MAX = 60_000;
 const WAKE_TIMEOUT = 60_000;
 /** The most entities that `wakePostponed` examines. The others are woken at their time. */
-const POSTPONED_MAX = 16_384;
+const POSTPONED_MAX = threshold('entity.reminder-clock.postponedMax', 16_384, [1, 5]);
 
 export class ReminderClock {
   private readonly kernel: BareKernel;
@@ -50,7 +50,7 @@ export class ReminderClock {
 
   /** Wakes the entities that other hosts may have put off for lack of their code. Waking one early is harmless. */
   async wakePostponed(types: readonly string[]): Promise<void> {
-    const due = await this.store.due(ALL_SHARDS, Math.ceil(this.now()) + POSTPONE.max, POSTPONED_MAX);
+    const due = await this.store.due(ALL_SHARDS, Math.ceil(this.now()) + POSTPONE.max, POSTPONED_MAX.value);
     const left = due.filter(({ type }) => types.includes(type));
     while (left.length > 0 && !this.isStopped)
       await Promise.all(left.splice(0, WAKES_MAX.value).map((entity) => this.wake(entity, idOf(entity))));

@@ -2,6 +2,8 @@
 
 import { hash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
+import type { BareKernel } from '@troupe/actors/host';
+import { Defaults } from '@troupe/actors/internal';
 import { DURABLY, quoted, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { bytes, DIRECT, type Intake } from './postgres-intake.ts';
@@ -50,6 +52,16 @@ export type NewStagedRow = readonly [type: string, random: string, message: Uint
 /** What one node knows about the staged messages of a namespace. */
 export class StagingLink {
   target: StagingTarget | undefined = undefined;
+  readonly acceptsWorkWithoutHost: boolean;
+  readonly requiresOpenTransaction: boolean;
+  readonly messageIdsFromClock: boolean;
+
+  constructor(kernel: BareKernel) {
+    const defaults = kernel.use(Defaults);
+    this.acceptsWorkWithoutHost = defaults.get('acceptsWorkWithoutHost');
+    this.requiresOpenTransaction = defaults.get('requiresOpenTransaction');
+    this.messageIdsFromClock = defaults.get('messageIdsFromClock');
+  }
 }
 
 /** The staged messages of any kind of store. Reads return them oldest first. */

@@ -12,6 +12,7 @@ import {
   prepareIntakes,
   whileHosted,
 } from '@troupe/entity/internal';
+import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
 import {
@@ -24,7 +25,7 @@ import {
   type Settings,
   type State,
 } from '../data/format.ts';
-import { capacityOf, type IntakeValue, parseNote } from '../data/intake.ts';
+import { capacityOf, type IntakeValue, ITEM_MESSAGES_MAX, parseNote } from '../data/intake.ts';
 import { type AddResult, type NewMessage, repeatOf } from '../data/new-message.ts';
 import type { Admitted } from '../entity/admission.ts';
 import { type QueueRef, type QueueStats, statsOf } from '../entity/queue-entity.ts';
@@ -258,6 +259,7 @@ export class IntakeClient {
 const keysOf = ({ deduplicationId: id }: NewMessage): string[] => (id === undefined ? [] : [KEYS.id(id), noteKey(id)]);
 
 function batchOf(batch: readonly NewMessage[], positionMax: number, { ignored, expiredIds }: Found): IntakeBatch {
+  assert(batch.length > 0 && batch.length <= ITEM_MESSAGES_MAX, 'a batch to fill exactly one item of the intake');
   const messages = batch.map((each) => (expiredIds.has(each) ? { ...each, expiredId: expiredIds.get(each) } : each));
   return {
     value: encodeValue('item', { format: 1, messages } satisfies IntakeValue),

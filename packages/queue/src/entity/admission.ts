@@ -1,9 +1,8 @@
 /** Stores new messages in every lane of a queue or topic, unless they are duplicates or a lane is full. */
 
-import { Defaults } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
-import { hasIntake, noteKey } from '@troupe/entity/internal';
+import { hasIntake, noteKey, partOf, StagingLink } from '@troupe/entity/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import {
   type Chain,
@@ -182,7 +181,7 @@ class Admission {
     this.lanes = lanes;
     this.nonce = Math.floor(ctx.random() * 2 ** 30);
     this.now = queueTime(state, ctx.now());
-    const usesClock = kernelOf(ctx).use(Defaults).get('messageIdsFromClock');
+    const usesClock = partOf(kernelOf(ctx), StagingLink, 'queue').messageIdsFromClock;
     this.idMin = usesClock ? Math.min(Math.floor(ctx.now() * 1_000), CLOCK_ID_MAX) : 0;
     this.sharesIds = hasIntake(kernelOf(ctx));
     const { ofSteps, others = [] } = Object.groupBy(expired, ({ step }) => (step ? 'ofSteps' : 'others'));

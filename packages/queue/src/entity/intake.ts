@@ -33,7 +33,11 @@ export async function takeIntake(settings: Settings, state: State, upTo: number,
   const waiting = items.flatMap(([key, value]) => messagesOf(key, value)).filter((each) => each.position > position);
   if (waiting.length === 0) return false;
   const isOrdered = waiting.every((each, index) => each.position > (waiting[index - 1]?.position ?? 0));
-  assert(isOrdered, 'the positions of an intake to increase');
+  if (!isOrdered)
+    throw createError(
+      'TROUPE_ENTITY_STORE_UNAVAILABLE',
+      `The intake of '${settings.name}' has overlapping items. Restore it from a backup.`,
+    );
   const count = await admitAppended(settings, state, waiting, ctx);
   const reached = waiting[count - 1]?.position ?? position;
   assert(reached > position, 'the cursor of an intake to advance');
