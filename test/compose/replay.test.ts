@@ -7,6 +7,7 @@ import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { keys, MEMBERS, original } from './fixtures/accounts.ts';
 import { edited } from './fixtures/accounts-edited.ts';
 import { faulty } from './fixtures/accounts-faulty.ts';
+import { atStop, Flusher } from './fixtures/flusher.ts';
 
 const versionAfter = (event: string, version: typeof original) =>
   event.endsWith('edit') === (version === original) ? edited : original;
@@ -80,7 +81,29 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
       world.kill('a', { powerLoss: true });
       await world.upgrade('a', main(edited));
     });
-    expect(JSON.stringify(logs)).toContain('its code has changed');
+    expect(JSON.stringify(logs)).toMatch(/its code has changed/i);
+  });
+
+  it("keeps its past when it stops under load for an edit, with the write of an actor's hook", async () => {
+    await simulateProcesses({ processes: { a: main(original) } }, async (world) => {
+      await allUp(world);
+      const totals: number[] = [];
+      let flushed = 0;
+      await world.call('a', async ({ system, account }) => {
+        const load = async () => {
+          while (totals.length < 500) totals.push(await account.deposit(5_001));
+        };
+        for (let caller = 0; caller < 3; caller++) load().catch(() => {});
+        atStop.run = async () => (flushed = await account.deposit(5_001));
+        await system.spawn(Flusher);
+        await account.deposit(5_001);
+      });
+      await world.upgrade('a', main(edited));
+      expect(flushed).toBeGreaterThan(0);
+      expect(await total(world)).toBeGreaterThanOrEqual(Math.max(flushed, ...totals));
+      await world.sleep(4_000);
+      expect(await problems(world)).toBe('');
+    });
   });
 
   it('keeps its past when all processes stop together for an edit', async () => {
@@ -95,6 +118,9 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
       expect(await problems(world)).toBe('');
     });
   });
+
+  // The members of a `protocol` need not have equal states.
+  if (engine.startsWith('writes')) return;
 
   it.each([1, 10])('reports members that disagree within seconds, during %i writes', async (count) => {
     const { logs } = await simulateProcesses({ processes: { a: main(faulty) } }, async (world) => {

@@ -312,6 +312,11 @@ export class ClientHost implements Scheduler {
     return this.untilEnd(() => void hooks.delete(hook));
   }
 
+  /** @internal During a shutdown, calls `hook` when the program's code has stopped and the members of services still run. */
+  beforeServicesStop(hook: () => Promise<unknown>): void {
+    this.kernel.use(Shutdown).beforeStage.push({ stage: STAGES.other, run: () => this.detached(hook) });
+  }
+
   /** On the main node, calls `hook` before a worker node is removed. The removal waits for it, so it must be brief. */
   beforeNodeRemoval(hook: (node: string) => Promise<unknown>): Cancel {
     const { nodeHooks } = this.kernel.use(ShutdownHooks);

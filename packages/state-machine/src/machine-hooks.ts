@@ -14,10 +14,10 @@ export interface MachineHooks<State = unknown> {
    * calls of a removed handler, so its stores reject such a machine.
    */
   readonly handlers?: readonly string[];
-  /** The source text of the user's functions. */
+  /** Identifies the source text of the user's functions. */
   readonly code?: string;
   /** Removes any difference from a restored state that could show in the bytes of later PBFT checkpoints. */
-  afterCheckpoint?(state: State, checkpoint: Uint8Array): void;
+  afterCheckpoint?(state: State, checkpoint: Uint8Array): Generator<void, void, void>;
   /** Finishes the snapshots and digests in progress. Otherwise the next `apply` finishes them in one step. */
   finishScans?(state: State): Generator<void, void, void> | undefined;
   /** Hashes the state as it is at the first step. @throws if the state cannot be stored */

@@ -69,6 +69,8 @@ export class Shutdown implements KernelListener {
   readonly lostNodes = new Set<number>();
   /** The stages of the actors of services, by ref. Higher stages stop later, and all other actors are in stage 0. */
   readonly stages = new WeakMap<object, number>();
+  /** The work that must finish before the system's own actors of a stage stop. */
+  readonly beforeStage: { readonly stage: number; run(): Promise<unknown> }[] = [];
   private readonly kernel: Kernel;
   private readonly channel: Channel<ShutdownMessage>;
   private readonly unfinished: Unfinished[] = [];

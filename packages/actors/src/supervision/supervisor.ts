@@ -275,10 +275,14 @@ export function discardAll(parent: Cell, children: readonly Child[], steps: Step
     return inOrder(children.toReversed(), (child, next) => child.discard(SHUTDOWN, next), done, resume);
   const { strategy } = parent.more?.supervisor?.state.policy ?? parent.type.supervision;
   const stages = [...Map.groupBy(children, ({ ref }) => shutdown.stages.get(ref) ?? 0)].sort(([a], [b]) => a - b);
-  const waves = stages.flatMap(([, stage]) =>
-    strategy === 'one-for-one' ? stopWaves(stage) : stage.map((child) => [child]).reverse(),
-  );
-  inOrder(waves, (wave, next) => shutdown.stopTogether(wave, next), done, resume);
+  const stopStage = ([stage, members]: [number, Child[]], next: () => void): void => {
+    const waves = strategy === 'one-for-one' ? stopWaves(members) : members.map((child) => [child]).reverse();
+    const stop = (): void => inOrder(waves, (wave, then) => shutdown.stopTogether(wave, then), next, resume);
+    const hooks = parent.parent === undefined ? shutdown.beforeStage.filter((hook) => hook.stage === stage) : [];
+    if (hooks.length === 0) stop();
+    else void Promise.allSettled(hooks.map((hook) => hook.run())).then(() => resume(stop));
+  };
+  inOrder(stages, stopStage, done, resume);
 }
 
 /**

@@ -7,6 +7,7 @@ import { Ext, ONE_BYTE_SHAPES, OPEN_ENDED, SHAPE_KEYS_MAX, SHAPES_MAX, Token } f
 import type { ReferenceHook } from '../values/inspector.ts';
 import { Refusal } from '../values/refusal.ts';
 import { DEPTH_MAX, REFERENCE_DEPTH_MAX, sparse } from '../values/rules.ts';
+import { readInParts } from './decode-in-parts.ts';
 import { decodeExtension } from './decode-rare.ts';
 import { type DecoderShape, DecoderShapes, isFarIndex, setOwn } from './decoder-shapes.ts';
 
@@ -105,6 +106,27 @@ export class Decoder extends ByteReader {
     }
     if (this.needsCleanup) this.finish();
     return value;
+  }
+
+  /**
+   * @internal Decodes a trusted frame from the `encodeInParts` of a new encoder, about `partBytes` bytes at a time. Do not
+   * use this decoder for anything else.
+   * @throws TROUPE_FRAME_MALFORMED
+   */
+  *decodeInParts(source: Uint8Array, partBytes: number): Generator<void, unknown, void> {
+    this.prepare(source);
+    this.position = 0;
+    this.end = this.size;
+    this.tracked = [];
+    try {
+      if (this.uint8() !== Token.FixExt1 || this.uint8() !== Ext.Graph) throw new Malformed('no graph marker');
+      this.take(1);
+      const value = yield* readInParts(this, partBytes);
+      if (this.position !== this.end) throw new Malformed('bytes after the value');
+      return value;
+    } catch (thrown) {
+      throw this.reject(thrown, 0, source.length);
+    }
   }
 
   private prepare(source: Uint8Array, transfers = NO_TRANSFERS): void {

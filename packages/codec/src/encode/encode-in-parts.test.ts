@@ -33,6 +33,37 @@ test('a value round-trips with any part size, interleaved with ordinary frames',
   );
 });
 
+function decodedInParts(frame: Uint8Array, partBytes: number): { value: unknown; steps: number } {
+  const work = new Decoder().decodeInParts(frame, partBytes);
+  for (let steps = 1; ; steps++) {
+    const { done, value } = work.next();
+    if (done) return { value, steps };
+  }
+}
+
+test('decodeInParts returns the encoded value, and rejects a truncated frame', () => {
+  fc.assert(
+    fc.property(sendable, fc.nat(200), (value, partBytes) => {
+      const frame = joined(new Encoder({ inspector }).encodeInParts(value, partBytes));
+      expect(difference(decodedInParts(frame, partBytes).value, value)).toBeUndefined();
+      expect(codeOf(() => decodedInParts(frame.subarray(0, -1), partBytes))).toBe('TROUPE_FRAME_MALFORMED');
+    }),
+    { numRuns: repetitions(500) },
+  );
+});
+
+test('decodeInParts pauses within every kind of long container', () => {
+  const rows = Array.from({ length: 1_000 }, (_, id) => [`key ${id}`, { id }] as const);
+  const record = Object.fromEntries(rows);
+  for (const long of [rows, new Map(rows), new Set(rows), record, Object.assign(Object.create(null), record)]) {
+    const state = { nested: [long], again: long };
+    const frame = joined(new Encoder({ inspector }).encodeInParts(state, 500));
+    const { value, steps } = decodedInParts(frame, 500);
+    expect(difference(value, state)).toBeUndefined();
+    expect(steps).toBeGreaterThan(frame.length / 1_000);
+  }
+});
+
 test('encodeInParts rejects the same values as encode, and leaves the stream intact', () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();

@@ -1,12 +1,16 @@
 /**
  * The side of a member that answers calls. The log holds the calls of `writes`, and `fold` runs them again. No answer
- * leaves before every write that it may reflect is durable.
+ * leaves before every write that it may reflect is durable. During a clean stop, each record also holds the whole state,
+ * which replaces the result of the replay.
  */
-import { assertDefined, type NodeId } from '@troupe/protocol';
+import { assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { copyValue, drawNonce } from '@troupe/protocol/internal';
 import type { Group } from './definition.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
+import type { HandlerReply } from './outcome.ts';
+import { checksumOfResults, reportDifference, reportEdit } from './replay.ts';
 import type { Answer, Call, Calls, LogRecord, Session, Step, Stored } from './state.ts';
+import { decode, encode } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
 
 /** While this many messages wait for the disk, further calls are dropped. Their callers retransmit them. */
@@ -18,13 +22,25 @@ const INCARNATION_STEP_MAX = 2 ** 20;
 /** A rebuilt member skips the numbers of at least 65,536 incarnations that wrote to no other member. */
 const REBUILD_MARGIN = 2 ** 36;
 
+/** What a service adds to the core of a member. */
+export interface MemberHost {
+  /** Set by the request `SAVE`. It becomes false if the state must not or cannot be saved. */
+  isSaving?: boolean;
+  onWritten(): void;
+}
+
+/** By the state of a member. */
+export const memberHosts: WeakMap<object, MemberHost> = new WeakMap();
+
 export function initialStore(group: Group, data: unknown): Stored {
   return { format: FORMAT, ...group, ...guarded(data), sessions: new Map(), incarnation: 0, records: 0 };
 }
 
 export function beginIncarnation(step: Step): void {
   const { state, out } = step;
-  const { self, nodes, data } = state;
+  const { self, nodes, data, difference, unsaved } = state;
+  if (difference !== undefined) reportDifference(out, self, difference.isReported);
+  else if (typeof unsaved === 'number' && unsaved !== step.program.code) reportEdit(out, self);
   state.incarnation += 1 + (drawNonce(out) % INCARNATION_STEP_MAX);
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
 }
@@ -38,6 +54,7 @@ export function onCalls(step: Step, from: NodeId, { incarnation, oldest, calls }
   if (session.incarnation > incarnation) return out.ignore('a call of an earlier incarnation');
   const context = { self, nodes: [...nodes], from };
   const written: Call[] = [];
+  const replies: HandlerReply[] = [];
   const answers: Answer[] = [];
   for (const call of calls) {
     const { sequence, handler } = call;
@@ -49,13 +66,14 @@ export function onCalls(step: Step, from: NodeId, { incarnation, oldest, calls }
       reply = runWrite(program.writes, state, call, context);
       session.replies.set(sequence, reply);
       written.push(call);
+      replies.push(reply);
     }
     if (call.isOneWay) reportUnawaited(step, `handler ${has(program.handlers, handler) ? handler : 'unknown'}`, reply);
     else answers.push({ sequence, reply });
   }
   if (written.length > 0) {
     keepSession(state, from, session, oldest);
-    open.writes.push({ from, incarnation, oldest, calls: written });
+    open.writes.push({ from, incarnation, oldest, calls: written, results: checksumOfResults(replies) });
   }
   const queue = open.writes.length > 0 ? open.held : (writing?.held ?? step.answers);
   if (answers.length === 0) return;
@@ -82,10 +100,32 @@ function keepSession({ sessions }: Stored, from: NodeId, session: Session, oldes
   session.oldest = oldest;
 }
 
+/** Replies with true if a restart has no writes to replay, with false if saving has failed, and otherwise with undefined. */
+export function onSave(step: Step, id: RequestId | null): void {
+  const { state, out } = step;
+  const host = memberHosts.get(state);
+  // Saving would make a wrong replay permanent before the user can undo it.
+  if (host !== undefined) host.isSaving ??= state.difference?.isReported ?? true;
+  if (!host?.isSaving) return out.reply(id, { value: false });
+  if (state.unsaved !== undefined && state.writing === null) write(step);
+  out.reply(id, { value: state.unsaved === undefined || undefined });
+}
+
 /** Starts to store the open writes. */
-export function write({ state, out }: Step, base: Stored | null = null): void {
-  const { open, incarnation } = state;
-  const record = { format: FORMAT, index: state.records++, incarnation, base, writes: open.writes };
+export function write({ state, out, program: { code } }: Step, base: Stored | null = null): void {
+  const { open, incarnation, data, sessions, difference } = state;
+  const record: LogRecord = { format: FORMAT, index: state.records++, incarnation, base, writes: open.writes, code };
+  if (difference !== undefined) record.reported = difference.index;
+  const host = memberHosts.get(state);
+  host?.onWritten();
+  if (host?.isSaving) {
+    try {
+      record.saved = encode({ data, sessions }, 'state');
+    } catch {
+      host.isSaving = false;
+    }
+  }
+  if (record.saved === undefined && open.writes.length > 0) state.unsaved = code;
   state.writing = { record, held: open.held };
   state.open = { writes: [], held: [] };
   out.persist('log', record);
@@ -100,10 +140,20 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   if (record.index < stored.records) return stored;
   stored.records++;
   stored.incarnation = record.incarnation;
-  for (const { from, incarnation, oldest, calls } of record.writes) {
+  if (record.saved !== undefined)
+    return Object.assign(stored, decode(record.saved), { unsaved: undefined, difference: undefined });
+  if (stored.difference && stored.difference.index === record.reported) stored.difference.isReported = true;
+  for (const { from, incarnation, oldest, calls, results } of record.writes) {
     const session = sessionOf(stored, from, incarnation);
     const context = { self: stored.self, nodes: [...stored.nodes], from };
-    for (const call of calls) session.replies.set(call.sequence, runWrite(writes, stored, call, context));
+    const replies = calls.map((call) => {
+      const reply = runWrite(writes, stored, call, context);
+      session.replies.set(call.sequence, reply);
+      return reply;
+    });
+    if (results !== undefined && results !== checksumOfResults(replies))
+      stored.difference ??= { index: record.index, isReported: false };
+    stored.unsaved = record.code ?? null;
     keepSession(stored, from, session, oldest);
   }
   return stored;

@@ -12,7 +12,7 @@ import { type HandlerRequest, has, unknownHandler } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { failed, type HandlerReply, timedOut } from './outcome.ts';
 import { unpack } from './part-values.ts';
-import { stepPart } from './parts.ts';
+import { stepPart, stoppingMembers } from './parts.ts';
 import type { Action, Answers, MemberState, Round, Step, Task } from './state.ts';
 import { pack } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
@@ -78,7 +78,7 @@ function advance(step: Step, task: Task): void {
   task.round = sequence;
   step.state.rounds.set(sequence, { task: task.number, wait, replies: new Map(), failures: 0, age: 0 });
   if (part === undefined) enqueue(step, members, { sequence, handler, payload, isOneWay: false });
-  else {
+  else if (!stoppingMembers.has(step.state)) {
     const { now } = step;
     // The part stops working on the call when this task has stopped waiting.
     const left = Math.max(0, Math.min(timeout, task.startedAt + task.timeout - now));

@@ -56,6 +56,9 @@ export interface Guarded<State = unknown> {
 /** The version of the records, commands and checkpoints of this package. */
 export const FORMAT = 1;
 
+/** The handler of the request that stores a member's state before a clean stop. */
+export const SAVE = 'troupe/save';
+
 export function mustHaveFormat({ format }: { readonly format: number }): void {
   if (format === FORMAT) return;
   const message = `The stored state has format ${format}, and this release reads format ${FORMAT}. Start it with the release and the protocol that wrote it.`;

@@ -23,6 +23,9 @@ import { pack } from './table/values.ts';
 /** The host reaches a part with this handler and the payload `{ name, request }`, and receives the part's reply. */
 export const PART_REQUEST = 'troupe/part';
 
+/** The states of the members that are about to stop. Their generators no longer call parts, which are being saved. */
+export const stoppingMembers: WeakSet<object> = new WeakSet();
+
 /** Validates the field `uses`, and sorts it by name. @throws TROUPE_DEFINITION_INVALID */
 export function checkParts(uses: Readonly<Record<string, Part>>): Record<string, Part> {
   mustBe(!Array.isArray(uses), "'uses' to be an object, such as { store }", 'an array');

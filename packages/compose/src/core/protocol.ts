@@ -1,12 +1,22 @@
 /** Builds a core from handlers that members call on each other, and from generators that make those calls. */
 import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks } from '@troupe/protocol';
 import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
-import { beginIncarnation, fold, initialStore, onCalls, rebuiltStore, write } from './callee.ts';
+import { beginIncarnation, fold, initialStore, onCalls, onSave, rebuiltStore, write } from './callee.ts';
 import { oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startQueued, startTask } from './caller.ts';
 import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
-import { checkFields, checkHandlers, type Defined, isObject, mustBe, mustHaveFormat, type None } from './handlers.ts';
+import {
+  checkFields,
+  checkHandlers,
+  type Defined,
+  isObject,
+  mustBe,
+  mustHaveFormat,
+  type None,
+  SAVE,
+} from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
 import { checkParts, routeToPart, stepPart } from './parts.ts';
+import { checksumOf } from './replay.ts';
 import type { Call, Calls, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
 
@@ -26,6 +36,12 @@ type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, '
   Partial<Pick<Definition, 'init'>>;
 
 const noState = (): object => ({});
+
+/** By `step`, which a core keeps when it is spread, unless it is wrapped. */
+const programs = new WeakMap<object, Program>();
+
+export const findProgram = (core: { readonly step?: object }): Program | undefined =>
+  programs.get(core?.step as object);
 
 /**
  * Defines a protocol whose members each keep a durable state and call each other. It returns a core (a sans-I/O protocol
@@ -73,7 +89,8 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
     );
     checkHandlers([{ [`timers.${key}.run`]: timer.run }], true);
   }
-  const program = { parts, writes, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
+  const code = checksumOf(`${Object.entries(writes)}`);
+  const program = { parts, writes, code, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
   const core: OwnCore = {
     name,
     rejectsOlderCopy: true,
@@ -95,6 +112,7 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
       const states = others.map(({ data }) => data as State);
       return rebuiltStore(groupOf(options), rebuild(states, groupOf(options)), others);
     };
+  programs.set(core.step, program);
   return needsNoCopies({
     ...withStoredParts(core, parts),
     definition: { ...definition, uses, reads, writes },
@@ -138,7 +156,7 @@ function dispatch(step: Step, event: Event<Member>): void {
       for (const name in step.program.parts) stepPart(step, name, event);
       return beginIncarnation(step);
     case 'request':
-      return onRequest(step, event);
+      return event.request?.handler === SAVE ? onSave(step, event.id) : onRequest(step, event);
     case 'message': {
       const { from, message } = event;
       if (message === 'start-queued') return startQueued(step);
@@ -152,6 +170,7 @@ function dispatch(step: Step, event: Event<Member>): void {
       return out.setTimer('rewrite', state.period);
     case 'persisted':
       for (const held of state.writing?.held ?? []) step.answers.push(held);
+      if (state.writing?.record.saved !== undefined) state.unsaved = undefined;
       state.writing = null;
       if (state.isReady) return;
       state.isReady = true;

@@ -11,6 +11,7 @@ import {
   type None,
   type RequestsOf,
 } from './handlers.ts';
+import { checksumOf } from './replay.ts';
 import type { Table } from './table/calls.ts';
 import type { TableContext } from './table/table-context.ts';
 import { layerOf, type TableLayer } from './table/table-layer.ts';
@@ -73,7 +74,7 @@ export function replicated<
   checkHandlers([on, reads], false);
   const lower = broadcast ?? durableTotalOrder();
   mustBe(typeof lower.fold === 'function', 'a durable broadcast, such as durableCausal()', lower.name ?? lower);
-  const table = { init, on, reads } as Table;
+  const table = { init, on, reads, code: checksumOf(`${init}${Object.entries(on)}`) } as Table;
   const core = stack(needsNoCopies(layerOf(name, table)), lower as Core<DurableTotalOrder<unknown>>);
   tables.set(core, table);
   return Object.assign(core, { definition: { ...definition, reads } }) as never;

@@ -46,14 +46,20 @@ export interface Stored<State = unknown> extends Guarded<State>, Group {
   incarnation: number;
   /** The number of records that have been folded. */
   records: number;
+  /** The `code` of the latest write, or null for one of release 0.4. Undefined if the state has been saved since. */
+  unsaved?: number | null | undefined;
+  /** The first record whose replay gave other results, and whether an earlier incarnation has reported it. */
+  difference?: { readonly index: number; isReported: boolean } | undefined;
 }
 
 /** @internal */
 export interface Writes extends Omit<Calls, 'kind'> {
   readonly from: NodeId;
+  /** The checksum of the replies. Release 0.4 has none. */
+  readonly results?: number;
 }
 
-/** @internal */
+/** @internal Release 0.4 ignores the optional fields. */
 export interface LogRecord {
   readonly format: number;
   readonly index: number;
@@ -61,6 +67,11 @@ export interface LogRecord {
   /** The initial state, in the first record. */
   readonly base: Stored | null;
   readonly writes: readonly Writes[];
+  readonly code?: number;
+  /** The index of the `difference` that this incarnation has reported. */
+  reported?: number;
+  /** The encoded `data` and `sessions` after these writes. */
+  saved?: Uint8Array;
 }
 
 /** @internal A call or a sleep. A sleep has no members. */
@@ -161,6 +172,8 @@ export interface Part extends Core<AnyShape> {
 export interface Program {
   readonly parts: Readonly<Record<string, Part>>;
   readonly writes: AnyTable;
+  /** The checksum of the source text of `writes`. */
+  readonly code: number;
   /** The reads and the writes. */
   readonly handlers: AnyTable;
   readonly on: AnyTable;

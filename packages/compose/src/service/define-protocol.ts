@@ -10,12 +10,11 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { type HandlerRequest, has } from '../core/handlers.ts';
+import { nestedCores } from '../core/nested-cores.ts';
 import { copy, type HandlerReply } from '../core/outcome.ts';
-import { findTable } from '../core/replicated.ts';
-import type { Part } from '../core/state.ts';
 import { copyData } from '../core/table/values.ts';
 import { type Asking, type ProtocolService, type Send, withAsk } from './ask.ts';
-import { tableChecks } from './table-checks.ts';
+import { handlerChecks } from './handler-checks.ts';
 
 /** @internal An operator such as `withSnapshots` adds requests and replies of its own. */
 export type HandlerShape<Other = { readonly kind: string }> = GroupShape & {
@@ -42,15 +41,15 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
   ServiceAttachOptions
 > {
   mustBeObject('the settings of defineProtocol', settings);
-  const reads = findTable(core)?.reads ?? {};
+  const nested = nestedCores(core);
+  const reads = nested[0]?.table?.reads ?? {};
   const isReadOnly = (request: unknown): boolean => has(reads, (request as HandlerRequest)?.handler);
   const service = defineService<S, Details>(meta, name, core as never, {
     isReadOnly,
     ...settings,
-    checks: tableChecks(core),
+    checks: handlerChecks(nested),
   });
-  const hasParts = Object.keys((core as Partial<Part>).definition?.uses ?? {}).length > 0;
-  const copyOf = findTable(core) === undefined && !hasParts ? copy : copyData;
+  const copyOf = nested.some(({ table, path }) => table || path.length > 0) ? copyData : copy;
   const { tickMilliseconds = 1 } = settings;
   const send: Send<CoreHandle<AnyShape, Details>> = (handle, { handler, payload }, options?: CoreRequestOptions) => {
     // The member stops working on a request when its caller has stopped waiting.

@@ -1,9 +1,10 @@
-import { atOnce, snapshotInTurns } from '@troupe/state-machine';
+import { atOnce, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
 import { expect, it } from 'vitest';
+import type { TableContext } from '../core/table/table-context.ts';
 import { machineOf } from './machine.ts';
 
-const machineWith = (init: () => unknown, on = {}) => machineOf({ init, on, reads: {} }, '1');
+const machineWith = (init: () => unknown, on = {}) => machineOf({ init, on, reads: {}, code: 0 }, '1');
 
 it('restores dates, and an object that the state holds several times', () => {
   const account = { opened: new Date(5), key: Uint8Array.of(1), tags: Object.create(null) };
@@ -40,6 +41,28 @@ it('keeps a write out of the snapshot that is in progress', () => {
   expect(machine.restore(Buffer.concat(atOnce(work))).data).toHaveLength(4_999);
 });
 
+it('restores a large state in several turns', () => {
+  const rows = () => Array.from({ length: 5_000 }, (_, id) => ({ id, text: 'x'.repeat(100) }));
+  const machine = machineWith(rows);
+  const work = restoreInTurns(machine, machine.snapshot({ ...machine.create(), format: 2 }));
+  expect(work.next().done).toBe(false);
+  expect(atOnce(work).data).toEqual(rows());
+});
+
+it('gives a client of PBFT no choice of random numbers or of the agreed time', () => {
+  const draw = (_state: object, _payload: null, { random, agreedTime }: TableContext) => [random(), agreedTime];
+  const machine = machineWith(() => ({}), { draw });
+  const at = { index: 3, time: 70, sender: 'ann' } as never;
+  const drawTwice = (time: number, seed: string) => {
+    const state = machine.create();
+    return [0, 1].map(() => machine.apply(state, { handler: 'draw', payload: null, time, seed }, at));
+  };
+  const [first, second] = drawTwice(1, 'a');
+  expect(first).toEqual({ value: [expect.any(Number), 70] });
+  expect(second).not.toEqual(first);
+  expect(drawTwice(2, 'b')).toEqual([first, second]);
+});
+
 it.each([1, 2])(
   'gives a restored member the same checkpoints of format %i when the state holds a constant',
   (format) => {
@@ -49,7 +72,7 @@ it.each([1, 2])(
     const add = (state: typeof running) => machine.apply(state, { handler: 'add', payload: null, format }, {} as never);
     add(running);
     const restored = machine.restore(machine.snapshot(running));
-    hooksOf(machine).afterCheckpoint?.(running, machine.snapshot(running));
+    Array.from(hooksOf(machine).afterCheckpoint?.(running, machine.snapshot(running)) ?? []);
     add(running);
     add(restored);
     expect(machine.snapshot(restored)).toEqual(machine.snapshot(running));
@@ -63,7 +86,7 @@ it('answers a read of many rows, and rejects one that sorts them', () => {
     sorted: (rows: Rows) => rows.sort((a, b) => b.id - a.id),
   };
   const machine = machineOf(
-    { init: () => Array.from({ length: 30_000 }, (_, id) => ({ id })), on: {}, reads: reads as never },
+    { init: () => Array.from({ length: 30_000 }, (_, id) => ({ id })), on: {}, reads: reads as never, code: 0 },
     '1',
   );
   const state = machine.create();

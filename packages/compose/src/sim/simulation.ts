@@ -6,9 +6,8 @@ import { ForwardingPort, problemIn } from '@troupe/protocol/internal';
 import { type ClientWorld, DURABILITY_FAULTS, type Observer, type Simulation, type SomeFaults } from '@troupe/sim';
 import { type CallsOf, type ClientHistory, newHistory, noteCall } from '@troupe/sim/history';
 import { type HandlerRequest, mustBe } from '../core/handlers.ts';
+import { nestedCores } from '../core/nested-cores.ts';
 import { defectIn, type HandlerReply } from '../core/outcome.ts';
-import { findTable } from '../core/replicated.ts';
-import type { Part } from '../core/state.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
 import { handlersOf, isWaitFree, type Workload } from './workload.ts';
 
@@ -77,7 +76,7 @@ export function simulation<S extends HandlerShape>(
     throw optionInvalid('settleTicks', 'a positive integer', settleTicks);
   const finalAt = SAFETY_TICKS + settleTicks;
   const schedule = { finalAt, probeAt: finalAt + settleTicks };
-  const elections = tablesIn(core);
+  const elections = nestedCores(core).filter(({ table }) => table).length;
   const requestOf: RequestOf = (index, n, key) => {
     const handler = handlers.at(index) as string;
     return { handler, payload: workload.calls[handler]?.(n, key) };
@@ -135,11 +134,6 @@ export function simulation<S extends HandlerShape>(
 
 function answersAfterFaults(handler: string): [string, (view: { readonly observed: WorkloadHistory }) => boolean] {
   return [`${handler} answers after the faults`, ({ observed }) => observed.probes?.answered.has(handler) === true];
-}
-
-function tablesIn(core: object): number {
-  if (findTable(core) !== undefined) return 1;
-  return Object.values((core as Partial<Part>).definition?.uses ?? {}).reduce((sum, part) => sum + tablesIn(part), 0);
 }
 
 /** The probes come last, because their writes could repair a divergence that the final calls must see. */

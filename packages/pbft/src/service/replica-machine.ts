@@ -124,7 +124,7 @@ export function replicaMachine<State, Command, Query>(
 
   function* checkpoint({ state, isHeapShort }: Running<State>, isLocal = false): Work {
     const data = yield* checkpointOf(snapshots, state, !isHeapShort?.());
-    if (!isLocal) afterCheckpoint?.(state, bytesBetween(data));
+    if (!isLocal) yield* afterCheckpoint?.(state, bytesBetween(data)) ?? [];
     return { kind: 'snapshot', data };
   }
 

@@ -43,7 +43,7 @@ export interface Verdict {
 export type CheckRequest =
   | { readonly kind: 'list-problems' }
   | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
-  | { readonly kind: 'applied-position' | 'list-samples' }
+  | { readonly kind: 'applied-position' | 'stop-commands' | 'list-samples' }
   | { readonly kind: 'state-saved'; readonly position: number }
   | { readonly kind: 'sample-verdict'; readonly differsFrom: readonly string[] }
   | DigestRequest;

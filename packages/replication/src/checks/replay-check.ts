@@ -5,7 +5,7 @@
  * can begin, and for its latest position. Replies do not wait for that write, so a crash can leave the last results
  * unchecked. A change of code after a crash is therefore logged even if no result is known to differ.
  */
-import type { Context } from '@troupe/actors';
+import { type Context, Refusal } from '@troupe/actors';
 import { CoreProblems } from '@troupe/actors/internal';
 import { type Cancel, clientHost } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
@@ -30,6 +30,8 @@ const FORMAT = 1;
 const MARKS_MAX = 256;
 /** The time from a result to the write of its hash. @units milliseconds */
 const WRITE_DELAY = 25;
+/** The kinds of the requests that carry commands, on Raft and Paxos and on the others. */
+const COMMANDS: readonly unknown[] = ['propose', 'request'];
 const REMEDY = 'To keep the earlier results, start the previous code, stop it cleanly, and then deploy this code.';
 
 /** Returns the source text that a machine's results depend on, apart from the functions that it calls. */
@@ -49,6 +51,7 @@ export class ReplayCheck {
   #sum = 0;
   #saved = 0;
   #hasDiffered = false;
+  #isStopping = false;
   #cancelWrite: Cancel | undefined;
 
   /** @param name the name of the value in the store */
@@ -119,8 +122,11 @@ export class ReplayCheck {
     this.#sum = own?.[1] ?? 0;
   }
 
+  /** @throws a Refusal for a client's command after 'stop-commands' */
   answer(request: CheckRequest | undefined): CheckReply | undefined {
-    if (request?.kind === 'state-saved') this.#saved = request.position;
+    if (this.#isStopping && COMMANDS.includes(request?.kind)) throw new Refusal('The group is stopping.');
+    if (request?.kind === 'stop-commands') this.#isStopping = true;
+    else if (request?.kind === 'state-saved') this.#saved = request.position;
     else if (request?.kind !== 'applied-position') return undefined;
     // A snapshot would make a wrong replay permanent.
     const needsSave = this.#position > this.#saved && !this.isReplaying && !this.#hasDiffered;

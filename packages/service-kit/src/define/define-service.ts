@@ -74,7 +74,12 @@ export interface ServiceChecks {
   /** Runs beside each incarnation of a member. */
   companion(ctx: Context, state: unknown, store: OpenStore | undefined): Companion;
   /** Called when this process has started its members. */
-  started(lifetime: Lifetime, members: ReadonlyMap<string, MemberRef>, local: readonly string[]): void;
+  started(
+    lifetime: Lifetime,
+    members: ReadonlyMap<string, MemberRef>,
+    local: readonly string[],
+    isOnDisk: boolean,
+  ): void;
 }
 
 /** The options of a service's `attach`. */
@@ -222,7 +227,7 @@ export function defineService<S extends GroupShape, Details = undefined>(
         const handle = new CoreHandle<S, Details>(lifetime, members, handleSettings, name);
         watchStoreSize(lifetime, name, storage);
         monitorService(lifetime, name, members, placement.isClustered);
-        settings.checks?.started(lifetime, members.refs, [...refs.keys()]);
+        settings.checks?.started(lifetime, members.refs, [...refs.keys()], storage !== 'memory');
         return handle;
       });
     },

@@ -86,6 +86,11 @@ class SnapshotCore implements Core<AnyShape> {
     };
   }
 
+  /** `defineProtocol` uses it to check and save the handlers' state. */
+  get withoutSnapshots(): Core<AnyShape> {
+    return this.#core;
+  }
+
   init(options: SnapshotOptions, durable: Durable | undefined): SnapshotState {
     const { self, nodes, channels, order, snapshotTicks, restore } = { ...SNAPSHOT_DEFAULTS, ...options };
     assertOption(

@@ -13,6 +13,8 @@ export interface Table {
   readonly init: () => unknown;
   readonly on: AnyTable;
   readonly reads: AnyTable;
+  /** The checksum of the source text of `init` and `on`. */
+  readonly code: number;
 }
 
 /** @internal */
@@ -21,6 +23,8 @@ export interface Stamp {
   readonly seed: string;
   /** `CODEC_FORMAT`, once no member of release 0.4 runs. */
   readonly format: number;
+  /** The table's `code`, if no service checks its replays. */
+  readonly code?: number;
 }
 
 /** @internal A call from release 0.4 or from `handle.propose` has no stamp. */
@@ -30,9 +34,6 @@ export type TableReply = HandlerReply | { readonly encoded: Uint8Array };
 
 /** The handler of a call whose payload is `[handler, bytes]`. Release 0.4 fails on it, rather than misread it. */
 export const ENCODED = 'troupe/encoded';
-
-/** Returns the source text of the functions that a table's state depends on. */
-export const codeOf = ({ init, on }: Table): string => `${init}${Object.entries(on)}`;
 
 /** Copies a request into plain data. @throws TROUPE_NOT_PLAIN_DATA */
 export function packRequest({ handler, payload }: HandlerRequest, mayEncode: boolean): HandlerRequest {

@@ -10,15 +10,21 @@ export interface TableContext {
   readonly uuid: () => string;
   /** In a write on PBFT, the authenticated name of the client or party. Otherwise it is undefined. */
   readonly sender: string | undefined;
+  /**
+   * In a write on PBFT, the milliseconds for which the group has run. The replicas agree on it, so use it for deadlines
+   * that a dishonest client must not evade by choosing its `time`. Otherwise it is undefined.
+   */
+  readonly agreedTime: number | undefined;
 }
 
-export function tableContext(time: number, seed: string, sender?: string): TableContext {
+export function tableContext(time: number, seed: string): TableContext {
   let generator: (() => number) | undefined;
   const next = (): number => (generator ??= generatorOf(`${time} ${seed}`))();
   const digit = (kind: string): string => (kind === 'x' ? next() % 16 : 8 + (next() % 4)).toString(16);
   return {
     time,
-    sender,
+    sender: undefined,
+    agreedTime: undefined,
     random: () => ((next() >>> 11) * 2 ** 32 + next()) / 2 ** 53,
     uuid: () => 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replace(/[xy]/g, digit),
   };

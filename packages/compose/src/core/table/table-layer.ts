@@ -1,6 +1,6 @@
 /**
- * Runs a table above a durable broadcast. A checkpoint or a digest of a large state takes many steps. Events from the
- * broadcast wait meanwhile, and the broadcast itself keeps running.
+ * Runs a table above a durable broadcast. A checkpoint, restore or digest of a large state takes many steps. Events from
+ * the broadcast wait meanwhile, and the broadcast itself keeps running.
  */
 import type {
   DurableBroadcastIndication,
@@ -20,8 +20,9 @@ import {
   TroupeError,
 } from '@troupe/protocol';
 import { copyValue, drawNonce, reportProblem } from '@troupe/protocol/internal';
-import { FORMAT, guarded, type HandlerRequest, has, unknownHandler } from '../handlers.ts';
+import { FORMAT, guarded, type HandlerRequest, has, SAVE, unknownHandler } from '../handlers.ts';
 import { afterWrite, copy, failed, type HandlerReply } from '../outcome.ts';
+import { reportEdit } from '../replay.ts';
 import {
   ENCODED,
   packRequest,
@@ -36,10 +37,7 @@ import {
 import { tableContext } from './table-context.ts';
 import { CODEC_FORMAT, restoredTable, type StoredTable, storedForm, type TableState } from './table-state.ts';
 
-/** The handler of the request for a durable checkpoint. */
-export const SAVE = 'troupe/save';
-
-/** What a service adds to the core of a member. Without it, `time` is in ticks and nothing is checked. */
+/** What a service adds to the core of a member. Without it, `time` is in ticks and only an edit is reported. */
 export interface TableHost {
   wall(): number;
   /** Whether all members read `CODEC_FORMAT`. */
@@ -53,8 +51,8 @@ export interface TableHost {
 
 /** By the state of a layer. */
 export const tableHosts: WeakMap<object, TableHost> = new WeakMap();
-/** The checkpoints in progress. A copy of a layer's state begins its checkpoint again. */
-const checkpoints = new WeakMap<object, Generator<void, StoredTable, void>>();
+/** The checkpoint or restore in progress. A copy of a layer's state begins it again. */
+const inProgress = new WeakMap<object, Work>();
 
 /** `oldest` is the origin's first call that still needs its reply. A read broadcasts null, to find its position. */
 type Command = readonly [sequence: number, oldest: number, handler: string, payload: unknown, stamp?: Stamp] | null;
@@ -81,6 +79,8 @@ export type TableLayer<State = unknown, Request = HandlerRequest> = Shape<{
     index?: number;
     tasks?: Task[];
     hasFailedCheckpoint?: boolean;
+    /** Whether a call that was made under other code has been reported. */
+    isEdited?: boolean;
   };
   Request: Request;
   Reply: HandlerReply;
@@ -93,6 +93,8 @@ export type TableLayer<State = unknown, Request = HandlerRequest> = Shape<{
 
 type State = TableLayer['State'];
 type Out = Effects<TableLayer>;
+type Checkpoint = StoredTable & { readonly replies: Replies };
+type Work = Generator<void, unknown, void>;
 
 export function layerOf(name: string, table: Table): Core<TableLayer> {
   return {
@@ -129,19 +131,19 @@ function runTasks(table: Table, state: State, tasks: Task[], out: Out): void {
 
 /** Returns false if the task needs another step. */
 function runTask(table: Table, state: State, task: Task, out: Out): boolean {
-  if (task.kind === 'deliver') return deliver(table, state, task);
-  if (task.kind === 'checkpoint') return checkpoint(state, task.token, out);
+  if (task.kind === 'deliver') return deliver(table, state, task, out);
   if (task.kind === 'replied') onReplied(table, state, task.token, task.reply, out);
-  if (task.kind === 'restore') {
-    const stored = task.state as StoredTable & { readonly replies: Replies };
-    Object.assign(state, restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
-    tableHosts.get(state)?.onRestored();
-  }
-  return true;
+  if (task.kind !== 'checkpoint' && task.kind !== 'restore') return true;
+  const work = inProgress.get(state) ?? (task.kind === 'restore' ? restore(state, task) : checkpoint(state));
+  const { done, value } = work.next();
+  if (done) inProgress.delete(state);
+  else inProgress.set(state, work);
+  if (done && task.kind === 'checkpoint') storeCheckpoint(state, value as Checkpoint | string, task.token, out);
+  return done === true;
 }
 
 function onRequest(
-  { on, reads }: Table,
+  { on, reads, code }: Table,
   state: State,
   { id, request, now }: RequestEvent<HandlerRequest>,
   out: Out,
@@ -165,18 +167,22 @@ function onRequest(
   const time = host?.wall() ?? now;
   // Without a host, the releases of the other members are unknown.
   const format = isUpgraded || call.handler === ENCODED ? CODEC_FORMAT : FORMAT;
-  const stamp = { time, seed: `${state.self} ${state.nonce ?? 0} ${sequence}`, format };
+  const stamp = { time, seed: `${state.self} ${state.nonce ?? 0} ${sequence}`, format, ...(!host && { code }) };
   state.pending.set(sequence, { id, read: isRead ? { ...call, ...stamp } : null });
   const message: Command = isRead ? null : [sequence, state.oldest, call.handler, call.payload, stamp];
   out.request({ kind: 'broadcast', message }, sequence);
 }
 
-function deliver(table: Table, state: State, { from, message, index }: DurableDelivery<unknown>): boolean {
+function deliver(table: Table, state: State, { from, message, index }: DurableDelivery<unknown>, out: Out): boolean {
   if (message !== null) {
     const [sequence, oldest, handler, payload, stamp] = message as NonNullable<Command>;
-    const { time = 0, seed = `${from} ${sequence}`, format = FORMAT } = stamp ?? {};
+    const { time = 0, seed = `${from} ${sequence}`, format = FORMAT, code = table.code } = stamp ?? {};
     const host = tableHosts.get(state);
     if (host?.holds(time)) return false;
+    if (code !== table.code && !state.isEdited) {
+      state.isEdited = true;
+      reportEdit(out, state.self);
+    }
     const kept = state.replies.get(from) ?? new Map<number, TableReply>();
     // Sequence numbers start again when the origin restarts.
     for (const earlier of kept.keys()) {
@@ -192,25 +198,30 @@ function deliver(table: Table, state: State, { from, message, index }: DurableDe
   return true;
 }
 
-function checkpoint(state: State, token: number | undefined, out: Out): boolean {
-  const work = checkpoints.get(state) ?? storedForm(state);
-  let problem = '';
+function* restore(state: State, task: Extract<Task, { kind: 'restore' }>): Generator<void, void, void> {
+  const stored = task.state as Checkpoint;
+  Object.assign(state, yield* restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
+  tableHosts.get(state)?.onRestored();
+}
+
+/** Returns the checkpoint, or why it has failed. */
+function* checkpoint(state: State): Work {
   try {
-    checkpoints.set(state, work);
-    const { done, value } = work.next();
-    if (!done) return false;
-    tableHosts.get(state)?.onCheckpoint();
-    const stored = { ...value, replies: copyValue(state.replies) };
-    out.request({ kind: 'checkpoint', index: state.index ?? 0, state: stored, flush: token !== undefined }, token);
+    return { ...(yield* storedForm(state)), replies: copyValue(state.replies) };
   } catch (error) {
-    problem = `A checkpoint failed, so the log of the broadcast will fill up. ${(error as Error).message}`;
-    const reply = { kind: 'rejected', reason: 'invalid', detail: problem } as const;
-    if (token !== undefined) state.tasks?.push({ kind: 'replied', token, reply });
+    return `A checkpoint failed, so the log of the broadcast will fill up. ${(error as Error).message}`;
   }
-  if (problem !== '' || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', problem);
-  state.hasFailedCheckpoint = problem !== '';
-  checkpoints.delete(state);
-  return true;
+}
+
+function storeCheckpoint(state: State, result: Checkpoint | string, token: number | undefined, out: Out): void {
+  const hasFailed = typeof result === 'string';
+  if (hasFailed || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', hasFailed ? result : '');
+  state.hasFailedCheckpoint = hasFailed;
+  if (!hasFailed) {
+    tableHosts.get(state)?.onCheckpoint();
+    out.request({ kind: 'checkpoint', index: state.index ?? 0, state: result, flush: token !== undefined }, token);
+  } else if (token !== undefined)
+    state.tasks?.push({ kind: 'replied', token, reply: { kind: 'rejected', reason: 'invalid', detail: result } });
 }
 
 function onReplied(table: Table, state: State, sequence: number, reply: DurableBroadcastReply, out: Out): void {

@@ -2,7 +2,7 @@
 import { atOnce, plainSize } from '@troupe/state-machine';
 import { FORMAT, mustHaveFormat } from '../handlers.ts';
 import { type PackedState, packState, unpackState } from '../legacy/packed-state.ts';
-import { decode, encodeInTurns } from './values.ts';
+import { decodeInTurns, encodeInTurns } from './values.ts';
 
 /** The version of the calls and checkpoints that use the codec. */
 export const CODEC_FORMAT = 2;
@@ -16,6 +16,8 @@ export interface TableState<State = unknown> {
   runs: Map<string, number>;
 }
 
+export const writesOf = ({ runs }: TableState): number => runs.values().reduce((sum, count) => sum + count, 0);
+
 export type StoredTable = TableState<Uint8Array | PackedState>;
 
 /** Returns the state as plain data. It must not change in the meantime. @throws TROUPE_NOT_PLAIN_DATA */
@@ -26,8 +28,8 @@ export function* storedForm({ format, data, runs }: TableState): Generator<void,
 }
 
 /** @throws TROUPE_CORE_OPTIONS for a later format */
-export function restoredTable({ format, data, runs }: StoredTable): TableState {
-  if (format === CODEC_FORMAT) return { format, data: decode(data as Uint8Array), runs: new Map(runs) };
+export function* restoredTable({ format, data, runs }: StoredTable): Generator<void, TableState, void> {
+  if (format === CODEC_FORMAT) return { format, data: yield* decodeInTurns(data as Uint8Array), runs: new Map(runs) };
   mustHaveFormat({ format });
   return { format, data: unpackState(data as PackedState), runs: new Map(runs) };
 }

@@ -42,7 +42,11 @@ function* encodeParts(value: unknown, root: string, partBytes: number): Generato
 
 export const encode = (value: unknown, root: string): Uint8Array =>
   atOnce(encodeInTurns(value, root, PART_BYTES.value));
-export const decode = (bytes: Uint8Array): unknown => new Decoder().decode(bytes, 0, bytes.length);
+/** A payload may come from a faulty client of PBFT. */
+export const decode = (bytes: Uint8Array): unknown =>
+  new Decoder({ untrusted: true, maxObjects: Infinity }).decode(bytes, 0, bytes.length);
+export const decodeInTurns = (bytes: Uint8Array): Generator<void, unknown, void> =>
+  new Decoder().decodeInParts(bytes, PART_BYTES.state);
 
 /** Returns a copy of plain data, or else the value's bytes. @throws TROUPE_NOT_PLAIN_DATA */
 export function pack(value: unknown, root: string): { readonly copy: unknown } | Uint8Array {

@@ -1,0 +1,36 @@
+/** Finds the results of `protocol` and `replicated` within a core, through `uses` and `withSnapshots`. */
+import type { AnyShape } from '@troupe/protocol';
+import { findProgram } from './protocol.ts';
+import { findTable } from './replicated.ts';
+import type { Program } from './state.ts';
+import type { Table } from './table/calls.ts';
+
+type State = AnyShape['State'];
+
+/** It has either a table or a program. */
+export interface NestedCore {
+  readonly table?: Table;
+  readonly program?: Program;
+  /** The names in `uses` that lead to it. */
+  readonly path: readonly string[];
+  /** Returns the state of its member or table layer, from that of the outermost core. */
+  readonly stateIn: (root: State) => State;
+}
+
+/** The outermost comes first. */
+export function nestedCores(
+  core: object,
+  path: string[] = [],
+  stateIn: NestedCore['stateIn'] = (root) => root,
+): NestedCore[] {
+  const inner = (core as { readonly withoutSnapshots?: object } | undefined)?.withoutSnapshots;
+  if (inner !== undefined) return nestedCores(inner, path, (root) => stateIn(root).core);
+  const table = findTable(core);
+  if (table !== undefined) return [{ table, path, stateIn: (root) => stateIn(root).layers[0] }];
+  const program = findProgram(core);
+  if (program === undefined) return [];
+  const parts = Object.entries(program.parts).flatMap(([name, part]) =>
+    nestedCores(part, [...path, name], (root) => stateIn(root).parts[name]),
+  );
+  return [{ program, path, stateIn }, ...parts];
+}

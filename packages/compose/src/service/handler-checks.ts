@@ -1,0 +1,149 @@
+/** Gives the tables on a broadcast, and the protocols with `writes`, the checks and the clean stop of a state machine. */
+import { type Context, Refusal } from '@troupe/actors';
+import { clusterSupports } from '@troupe/actors/internal';
+import {
+  type CheckedMember,
+  type CheckRequest,
+  compareSamples,
+  ReplayCheck,
+  type Sample,
+  StateSamples,
+  saveAtStop,
+} from '@troupe/replication/internal';
+import { clientHost } from '@troupe/service-kit';
+import type { OpenStore, ServiceChecks } from '@troupe/service-kit/internal';
+import { memberHosts } from '../core/callee.ts';
+import { type HandlerRequest, SAVE } from '../core/handlers.ts';
+import type { NestedCore } from '../core/nested-cores.ts';
+import type { HandlerReply } from '../core/outcome.ts';
+import { PART_REQUEST, stoppingMembers } from '../core/parts.ts';
+import type { MemberState } from '../core/state.ts';
+import { type TableLayer, tableHosts } from '../core/table/table-layer.ts';
+import { writesOf } from '../core/table/table-state.ts';
+import { digestOf } from './table-digest.ts';
+
+type TableState = TableLayer['State'];
+
+interface Checks {
+  answer(request: CheckRequest): object | undefined;
+  stop(): void;
+}
+
+/** Returns undefined if no core has handlers that write. */
+export function handlerChecks(nested: readonly NestedCore[]): ServiceChecks | undefined {
+  const cores = nested.filter(({ program }) => program === undefined || Object.keys(program.writes).length > 0);
+  const [first] = cores;
+  if (first === undefined) return undefined;
+  return {
+    companion(ctx, root, store) {
+      const checks = new Map<string | undefined, Checks>();
+      let attached: object;
+      const stop = (): void => {
+        for (const each of checks.values()) each.stop();
+      };
+      const attach = (): void => {
+        stop();
+        attached = first.stateIn(root);
+        for (const core of cores)
+          checks.set(
+            core.path.join('/'),
+            (core.table ? checkTable : checkMember)(ctx, core, core.stateIn(root), store),
+          );
+      };
+      attach();
+      return {
+        answer(request: (CheckRequest | { readonly kind: 'request' }) & { readonly part?: string }) {
+          // Restoring a global snapshot replaces the states.
+          if (first.stateIn(root) !== attached) attach();
+          if (request?.kind === 'stop-commands') for (const core of nested) stoppingMembers.add(core.stateIn(root));
+          if (request?.kind !== 'request') return checks.get(request?.part)?.answer(request);
+          if (request.part === undefined && stoppingMembers.has(attached)) throw new Refusal('The group is stopping.');
+          return undefined;
+        },
+        onApplied() {},
+        stop,
+      };
+    },
+    started(lifetime, refs, local, isOnDisk) {
+      for (const { path, table } of cores) {
+        const part = path.join('/');
+        const find = (id: string): CheckedMember | undefined => {
+          const ref = refs.get(id);
+          return (
+            ref && {
+              ask: { request: (request: object, options) => ref.ask.request({ ...request, part } as never, options) },
+            }
+          );
+        };
+        const members = { ids: () => (table ? refs.keys() : local), local: () => local, find };
+        const request = path.reduceRight<HandlerRequest>(
+          (inner, name) => ({ handler: PART_REQUEST, payload: { name, request: inner } }),
+          { handler: SAVE, payload: null },
+        );
+        if (table) compareSamples(lifetime, members);
+        if (!isOnDisk) continue;
+        saveAtStop(lifetime, members, async (ask) => {
+          const reply = await ask<HandlerReply<boolean | undefined>>({ kind: 'request', request });
+          return reply !== undefined && 'value' in reply && reply.value;
+        });
+      }
+    },
+  };
+}
+
+function checkTable(ctx: Context, { table, path }: NestedCore, state: TableState, store?: OpenStore): Checks {
+  const replay = store && new ReplayCheck(ctx, store, `${table?.code}`, ['results', ...path].join('/'));
+  const samples = new StateSamples(ctx, () => sampleOf(positionOf(state), state.data), ['state', ...path].join('/'));
+  const host = clientHost(ctx);
+  let writes = writesOf(state);
+  if (writes > 0) replay?.onRestored(writes);
+  tableHosts.set(state, {
+    wall: () => Math.floor(host.wall()),
+    isUpgraded: () => clusterSupports(ctx, '0.5'),
+    holds: (time) => samples.holds(time),
+    onCheckpoint: () => replay?.onSnapshot(),
+    onResult(reply) {
+      replay?.onResult(++writes, reply);
+      samples.onChanged();
+    },
+    onRestored() {
+      writes = writesOf(state);
+      replay?.onRestored(writes);
+      samples.onRestored();
+    },
+  });
+  return {
+    answer: (request) => samples.answer(request) ?? replay?.answer(request),
+    stop() {
+      samples.stop();
+      replay?.stop();
+    },
+  };
+}
+
+/** The core checks its own replay. Its samples only find a value that cannot be stored, so writes do not wait for them. */
+function checkMember(ctx: Context, { path }: NestedCore, state: MemberState): Checks {
+  const samples = new StateSamples(ctx, () => sampleOf('', state.data), ['state', ...path].join('/'));
+  const host = clientHost(ctx);
+  memberHosts.set(state, {
+    onWritten() {
+      samples.onChanged();
+      samples.holds(host.now());
+    },
+  });
+  const position = { kind: 'applied-position', position: 0, needsSave: true };
+  return {
+    answer: () => position,
+    stop: () => samples.stop(),
+  };
+}
+
+/** Without a total order, members can have run as many calls and yet different ones. */
+function positionOf(state: TableState): string {
+  const latest = Array.from(state.replies, ([origin, kept]) => `${origin} ${[...kept.keys()].at(-1)}`);
+  return `${writesOf(state)} ${latest.sort()}`;
+}
+
+function* sampleOf(position: string, data: unknown): Generator<void, Sample, void> {
+  return { position, state: yield* digestOf(data) };
+}
