@@ -61,9 +61,8 @@ export interface RaftOptions {
   readonly inflightMax?: number;
   /**
    * While small proposals arrive in quick succession, followers that the quorum does not need receive them in batches,
-   * at most this much later. With 0, every follower receives each entry immediately. `raft.start` uses 10 ms for
-   * clusters on disk. @units ticks
-   * @default 10 ms on disk within one process, otherwise 0
+   * at most this much later. With 0, every follower receives each entry immediately. @units ticks
+   * @default 10 ms within one process if the members are on disk or on several threads, otherwise 0
    */
   readonly thriftyTicks?: Ticks;
   /**

@@ -39,7 +39,7 @@ export interface RaftSettings {
   readonly openVolume: OpenVolume;
 }
 
-/** The default `thriftyTicks` on disk. The members of one process share CPU cores, and usually a disk. */
+/** The default `thriftyTicks` within one process, whose members share CPU cores, and usually a disk. */
 const THRIFTY_MILLISECONDS = 10;
 
 const SETTING_TYPES = {
@@ -65,7 +65,7 @@ export interface RaftDefinition<Command, Query, Result, Answer> {
   readonly sessionLifetime: number;
   /** @internal Idle handles send no keep-alives. Those also advance log time, so the machine must not depend on it. */
   readonly dropsIdleSession?: boolean;
-  /** The `thriftyTicks` of a cluster on disk, unless the settings give a value. */
+  /** The `thriftyTicks` of a cluster on disk or on several threads, unless the settings give a value. */
   readonly thriftyTicksOnDisk: Ticks;
   readonly [types]?: (command: Command, query: Query, result: Result) => Answer;
 }

@@ -48,8 +48,8 @@ export interface LaunchPlan {
 const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
 
 export class Launcher {
-  /** How far a follower outside the thrifty quorum may lag. */
-  readonly thriftyMilliseconds: number;
+  /** How far the store of a follower outside the thrifty quorum may lag. */
+  readonly storeLagMilliseconds: number;
   private readonly host: ClientHost;
   private readonly name: string;
   private readonly plan: LaunchPlan;
@@ -64,11 +64,12 @@ export class Launcher {
     this.name = name;
     this.plan = plan;
     this.prepared = prepared;
-    // Thrifty replication pays only when the members share CPU cores and a disk.
-    const sharesDisk = storage !== 'memory' && !placement.isClustered;
+    // Thrifty replication saves syncs and thread wake-ups, which pays only when the members share a machine.
+    const isOnDisk = storage !== 'memory';
+    const isThrifty = !placement.isClustered && (isOnDisk || new Set(placement.local.values()).size > 1);
     this.thriftyTicks =
-      machine.settings.raft?.thriftyTicks ?? (sharesDisk ? machine.thriftyTicksOnDisk : RAFT_DEFAULTS.thriftyTicks);
-    this.thriftyMilliseconds = this.thriftyTicks * machine.settings.tickMilliseconds;
+      machine.settings.raft?.thriftyTicks ?? (isThrifty ? machine.thriftyTicksOnDisk : RAFT_DEFAULTS.thriftyTicks);
+    this.storeLagMilliseconds = isOnDisk ? this.thriftyTicks * machine.settings.tickMilliseconds : 0;
   }
 
   /**

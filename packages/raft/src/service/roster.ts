@@ -217,7 +217,7 @@ export class Roster {
     if (host.isEnded) return;
     await launcher?.record.close();
     // Let lagging followers receive and write the last entries, so that any one store is enough for `recover`.
-    const lag = launcher?.thriftyMilliseconds ?? 0;
+    const lag = launcher?.storeLagMilliseconds ?? 0;
     if (this.owned.size > 0 && lag > 0) await host.sleep(2 * lag).catch(() => {});
     await Promise.all([...this.owned.values()].map((ref) => ref[Symbol.asyncDispose]()));
   }
