@@ -29,7 +29,7 @@ const hello = (name: string): Buffer =>
 const FAULTS = {
   async equivocates() {
     const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
-    await pbft.start(system, { machine: Ledger, roster, key, storage: { directory: 'data', create: true } });
+    await pbft.start(system, { machine: Ledger, roster, key, storage: { directory: 'data' } });
   },
   async 'stops reading'() {
     const server = createServer((plain) => {

@@ -1,7 +1,7 @@
 /**
  * Four parties that do not trust each other keep one ledger. Each is a process with only its own key, and they connect
  * directly over TLS. The bank misbehaves in five ways, while two customers pay each other and an auditor checks the
- * balances.
+ * balances. The others then replace the bank, although it keeps writing.
  */
 import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, fork } from 'node:child_process';
@@ -12,16 +12,17 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '@troupe/nats/testing';
-import { createSystem } from 'troupe';
+import { createSystem, isTroupeError } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { ledger } from '../byzantine-ledger/ledger.ts';
 import type { Fault } from './faulty-party.ts';
-import { Ledger } from './ledger.ts';
+import { Ledger, owned } from './ledger.ts';
 
 const HONEST = ['exchange', 'insurer', 'regulator'];
 /** The first by name is the first primary. */
 const PARTIES = ['bank', ...HONEST];
 const CLIENTS = ['ada', 'bo', 'auditor'];
+const BACKUP = 'sealed.backup';
 const root = mkdtempSync(join(tmpdir(), 'consortium-'));
 const running = new Map<string, ChildProcess>();
 process.once('exit', () => {
@@ -33,21 +34,21 @@ process.once('exit', () => {
 process.env['NODE_COMPILE_CACHE'] ??= join(root, 'compiled');
 
 // Each party makes its key in its own directory. Only the public entries and the roster are shared.
-const ports = await freePorts(PARTIES.length);
+const ports = await freePorts(PARTIES.length + 1);
 for (const name of CLIENTS) await troupe(`pbft key ${name} --name ${name}`);
 await Promise.all(
   PARTIES.map((name, at) => troupe(`pbft key ${name} --name ${name} --address 127.0.0.1:${ports[at]}`)),
 );
-const entries = [...PARTIES, ...CLIENTS].map((name) => `${name}/${name}.public.json`);
-console.log(await troupe(`pbft roster roster.json ${entries.join(' ')}`));
-for (const name of PARTIES) copyFileSync(join(root, 'roster.json'), join(root, name, 'roster.json'));
+console.log(await troupe(`pbft roster roster.json ${entriesOf(PARTIES)}`));
+for (const name of PARTIES) {
+  copyFileSync(join(root, 'roster.json'), join(root, name, 'roster.json'));
+  await pbft.bootstrap({ directory: join(root, name, 'data'), name: 'Ledger', nodes: [name] });
+}
 await Promise.all([run('bank', 'equivocates'), ...HONEST.map((name) => run(name))]);
 
 await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
-await using handle = await attach('auditor');
-await using ada = await attach('ada');
-await using bo = await attach('bo');
-const expected = ledger.create();
+let [handle, ada, bo] = await Promise.all([attach('auditor'), attach('ada'), attach('bo')]);
+const expected = owned.create();
 let transfers = 0;
 
 await pay('equivocates');
@@ -74,7 +75,68 @@ await until(async () => (await statuses()).filter(({ index }) => index === trans
 console.log(`All four parties have applied ${transfers} transfers.`);
 assert.equal(await handle.propose({ from: 'cy', to: 'bo', amount: 1 }, { timeout: 60_000 }), 'declined');
 console.log("The auditor cannot spend from a customer's account.");
-await Promise.all(PARTIES.map(kill));
+
+// The others seal the group and take their backups. The bank does not help, and keeps writing.
+await using bank = await attach('bank');
+const bankPayments = { acknowledged: 0, rejected: 0, isStopped: false };
+const bankWrites = keepPaying();
+await until(async () => bankPayments.acknowledged > 0);
+await Promise.all(
+  HONEST.map(async (name) => {
+    await using own = await attach(name);
+    await own.seal({ timeout: 60_000 });
+    await own.backup(join(root, name, BACKUP), { timeout: 60_000 });
+  }),
+);
+await until(async () => bankPayments.rejected > 0);
+
+// Each checks the new roster against its own backup while the old group still runs. The newcomer can use any copy.
+const successors = [...HONEST, 'notary'];
+await troupe(`pbft key notary --name notary --address 127.0.0.1:${ports.at(-1)}`);
+await troupe(`pbft roster new.json ${entriesOf(successors)} --restore exchange/${BACKUP}`);
+await Promise.all(HONEST.map((name) => troupe(`pbft check new.json --restore ${name}/${BACKUP}`)));
+copyFileSync(join(root, 'insurer', BACKUP), join(root, 'notary', BACKUP));
+bankPayments.isStopped = true;
+await bankWrites;
+await Promise.all([handle, ada, bo].map((each) => each.close()));
+for (const directory of ['.', ...successors])
+  copyFileSync(join(root, 'new.json'), join(root, directory, 'roster.json'));
+await Promise.all(successors.map((name) => launch(name, './party.ts', BACKUP)));
+
+[handle, ada, bo] = await Promise.all([attach('auditor'), attach('ada'), attach('bo')]);
+await pay('is expelled');
+console.log(
+  `  Its ${bankPayments.acknowledged} acknowledged payments are kept, and ${bankPayments.rejected} were rejected.`,
+);
+await until(() =>
+  bank.read(null, { timeout: 500 }).then(
+    () => false,
+    (error) => isTroupeError(error, 'TROUPE_PBFT_KEYS_FOREIGN'),
+  ),
+);
+console.log("  The new group rejects the bank's key.");
+await Promise.all(running.keys().map(kill));
+
+async function keepPaying(): Promise<void> {
+  const transfer = { from: 'bank', to: 'cy', amount: 1 };
+  while (!bankPayments.isStopped) {
+    try {
+      assert.equal(
+        await bank.propose(transfer, { timeout: 60_000 }),
+        ledger.apply(expected, transfer, undefined as never),
+      );
+      bankPayments.acknowledged++;
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_PBFT_SEALED')) throw error;
+      bankPayments.rejected++;
+      await sleep(200);
+    }
+  }
+}
+
+function entriesOf(parties: readonly string[]): string {
+  return [...parties, ...CLIENTS].map((name) => `${name}/${name}.public.json`).join(' ');
+}
 
 async function attach(client: string) {
   return await pbft.attach(system, {
@@ -105,11 +167,14 @@ async function until(holds: () => Promise<boolean>): Promise<void> {
     assert.ok(Date.now() < deadline, `Timed out: ${holds}`);
 }
 
+function run(name: string, fault?: Fault): Promise<string[]> {
+  return fault === undefined ? launch(name, './party.ts') : launch(name, './faulty-party.ts', fault);
+}
+
 /** Replaces a party's process, and resolves with the new one's first message. */
-async function run(name: string, fault?: Fault): Promise<string[]> {
+async function launch(name: string, program: string, ...args: string[]): Promise<string[]> {
   await kill(name);
-  const program = new URL(fault === undefined ? './party.ts' : './faulty-party.ts', import.meta.url);
-  const child = fork(program, [name, fault ?? ''], { cwd: join(root, name) });
+  const child = fork(new URL(program, import.meta.url), [name, ...args], { cwd: join(root, name) });
   running.set(
     name,
     child.once('exit', (code) => assert.ok(child.killed, `${name} exited with code ${code}`)),

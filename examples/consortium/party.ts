@@ -3,12 +3,14 @@ import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { Ledger } from './ledger.ts';
 
+const [name, backup] = process.argv.slice(2);
 const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
 await pbft.start(system, {
   machine: Ledger,
   roster: await pbft.readRoster('roster.json'),
-  key: await pbft.readKey(`${process.argv[2]}.private.json`),
-  storage: { directory: 'data', create: true },
+  key: await pbft.readKey(`${name}.private.json`),
+  // Without `create: true`, an emptied or unmounted disk is an error.
+  storage: backup === undefined ? { directory: 'data' } : { directory: 'new-data', restore: backup },
 });
 
 process.once('disconnect', () => process.exit());

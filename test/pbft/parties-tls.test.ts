@@ -1,7 +1,7 @@
 /** Parties on real TLS connections over loopback. Each is a system of its own. */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { freePorts } from '@troupe/nats/testing';
@@ -71,6 +71,20 @@ describe('parties over TLS', { timeout: 120_000 }, () => {
       code: 'TROUPE_PBFT_NOT_RUNNING',
       message: expect.stringContaining('the group or the roster differs'),
     });
+  });
+
+  it('send the host name, by which an ingress routes them', async () => {
+    const { key, entry } = pbft.generateParty({ name: 'a' });
+    await using ingress = createServer().listen(0, 'localhost');
+    await once(ingress, 'listening');
+    const { port } = ingress.address() as AddressInfo;
+    transportOf(key, entry)
+      .connect({ host: 'localhost', port }, () => {})
+      .on('error', () => {});
+    const [socket] = await once(ingress, 'connection');
+    const hello = await new Promise<Buffer>((resolve) => socket.once('data', resolve));
+    socket.destroy();
+    expect(hello.includes('localhost')).toBe(true);
   });
 
   it('bind each connection to its roster entry', async () => {

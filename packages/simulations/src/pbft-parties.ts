@@ -1,6 +1,6 @@
 /**
  * PBFT between four parties and a client, on the real links without TLS. Processes crash and pause, connections stall
- * and reset, and in most runs one party is Byzantine.
+ * and reset, and in most runs one party is Byzantine and some links are slow. Some runs end by sealing the group.
  */
 import type { System } from '@troupe/actors';
 import { deriveKeys } from '@troupe/pbft/internal';
@@ -9,6 +9,7 @@ import { BEHAVIOURS, byzantine } from '@troupe/pbft/testing';
 import { isTroupeError } from '@troupe/protocol';
 import { defineProcessSimulation, type ProcessMain, type ProcessSimulation, type ProcessWorld } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
+import { type RelayLoad, slowRelay } from './slow-relay.ts';
 
 const REPLICAS = ['a', 'b', 'c', 'd'];
 const CLIENT = 'auditor';
@@ -19,6 +20,8 @@ const ROSTER = pbft.createRoster([
 ]);
 /** The largest spans several chunks of a socket. */
 const PADDINGS = [0, 0, 0, 0, 2_000, 70_000];
+/** 8, 2 and 1 Mbit/s. @units bytes per millisecond */
+const BANDWIDTHS = [1_000, 250, 125];
 
 interface Append {
   readonly id: number;
@@ -52,6 +55,10 @@ export interface PartiesObserved {
   /** The names of the faulty parties, which have one letter each. */
   readonly faulty: string;
   readonly behaviour: string;
+  /** The names of the parties whose inbound bandwidth is limited. */
+  readonly slow: string;
+  readonly bandwidth: number;
+  readonly load: RelayLoad;
   readonly isOnWorker: boolean;
   readonly authentication: pbft.Authentication;
   /** The id at each position of the list that a result or a read has shown. */
@@ -73,7 +80,15 @@ const main: ProcessMain<App, PartiesObserved> = async ({ name, observed, sleep }
   const system = await createSystem({ defaults: '0.4', nodes: isOnWorker ? 1 : 'inline', logLevel: 'fatal' });
   const key = KEYS.privateKeys.find((each) => each.name === name) as pbft.NamedKeys;
   const options = { machine: PartyList, name: `${faulty || '_'}.${behaviour}`, roster: ROSTER, key, authentication };
-  const replica = { ...options, storage: { directory: '/data', create: true }, node: isOnWorker ? 'n1' : 'main' };
+  const isSlow = observed.slow.includes(name);
+  if (isSlow) slowRelay(7400, 7401, observed.bandwidth, observed.load);
+  const listen = `0.0.0.0:${isSlow ? 7401 : 7400}`;
+  const replica = {
+    ...options,
+    listen,
+    storage: { directory: '/data', create: true },
+    node: isOnWorker ? 'n1' : 'main',
+  };
   for (; ; await sleep(500)) {
     const opening = name === CLIENT ? pbft.attach(system, options) : pbft.start(system, replica);
     const handle = await opening.catch(unlessFault);
@@ -118,6 +133,29 @@ async function runClient(world: World, name: string): Promise<void> {
   while (!(await appendAndRead(world, name))) await world.sleep(500);
 }
 
+/** The list that a party reads after the seal must have every acknowledged command, and must not grow. */
+async function sealWhileWriting(world: World, correct: readonly string[]): Promise<void> {
+  const { observed } = world;
+  const finalLength = async (name: string): Promise<number> => {
+    for (; ; await world.sleep(500)) {
+      const ids = await world
+        .call(name, ({ handle }) => handle.seal().then(() => handle.read(null)))
+        .catch(unlessFault);
+      if (ids !== undefined) return ids.length;
+    }
+  };
+  const write = async (): Promise<void> => {
+    try {
+      for (; ; await world.sleep(20)) await appendAndRead(world, CLIENT);
+    } catch (error) {
+      if (!isTroupeError(error, 'TROUPE_PBFT_SEALED')) throw error;
+    }
+  };
+  const [, ...lengths] = await Promise.all([write(), ...correct.map(finalLength)]);
+  if (lengths.some((length) => length !== lengths[0] || length < observed.known.length))
+    observed.violation ??= `${observed.known.length} ids were confirmed, but the sealed lists have ${lengths}`;
+}
+
 /** Whether a party is ready, reaches all correct replicas, and finds them at the same position. */
 async function seesAgreement({ system, handle }: App, correct: readonly string[]): Promise<boolean> {
   const statuses = [...(await handle.status())].filter(([id]) => correct.includes(id));
@@ -135,6 +173,9 @@ const simulation: ProcessSimulation<Record<string, App>, PartiesObserved> = defi
     behaviour: BEHAVIOURS[choose('behaviour', BEHAVIOURS.length)] as string,
     isOnWorker: choose('worker thread', 3) === 2,
     authentication: choose('authentication', 2) === 0 ? 'signed' : 'mac',
+    slow: ['', 'a', 'c', 'd', 'abcd'][choose('slow parties', 5)] as string,
+    bandwidth: BANDWIDTHS[choose('bandwidth', BANDWIDTHS.length)] as number,
+    load: { bytes: 0, backlogMax: 0 },
     known: [],
     events: new Set(),
     nextId: 0,
@@ -144,6 +185,7 @@ const simulation: ProcessSimulation<Record<string, App>, PartiesObserved> = defi
   async run(world: World) {
     const correct = REPLICAS.filter((name) => !world.observed.faulty.includes(name));
     await Promise.all([...correct, CLIENT].map((name) => runClient(world, name)));
+    if (world.choose('seal', 4) === 3) await sealWhileWriting(world, correct);
     for (const name of correct)
       while (!(await world.call(name, (app) => seesAgreement(app, correct)).catch(unlessFault))) await world.sleep(500);
     world.observed.hasConverged = true;
@@ -159,6 +201,7 @@ const simulation: ProcessSimulation<Record<string, App>, PartiesObserved> = defi
   sometimes: {
     'the view changes': ({ observed }) => observed.events.has('view-changed'),
     'a replica fetches a checkpoint': ({ observed }) => observed.events.has('state-transferred'),
+    'data queues on a slow link': ({ observed }) => observed.load.backlogMax > 4,
     'a party restarts': ({ processes }) => processes.some(({ incarnation }) => incarnation > 1),
   },
 });

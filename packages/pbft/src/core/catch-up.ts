@@ -7,8 +7,9 @@
 import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
-import { parseBatch } from './batch.ts';
+import { type Batch, parseBatch } from './batch.ts';
 import { type MessageOf, NULL_DIGEST } from './messages.ts';
+import { sendingTicks } from './pacing.ts';
 import { broadcast, nextPeer, type Replica, send } from './replica.ts';
 import { isStalled, type PbftState, type Slot, slotAt } from './state.ts';
 import { statusMessage } from './status.ts';
@@ -50,25 +51,36 @@ export function onExecutedReport(replica: Replica, peer: NodeId, { first, digest
 
 /** Fetches the next reported batches, and asks for further reports once all have executed. */
 export function advanceCatchUp(replica: Replica): void {
-  const { state, settings } = replica;
+  const { state } = replica;
   const { catchUp } = state;
   if (catchUp.goal === 0) return;
   for (const [sequence, slot] of missingBatches(state))
-    if (slot.fetchRetry === undefined) fetchBatch(replica, sequence, slot, nextPeer(settings, catchUp.lastSource));
+    if (slot.fetchRetry === undefined) fetchBatch(replica, sequence, slot, false);
   if (state.lastExecuted < catchUp.goal || state.running !== null) return;
   catchUp.goal = 0;
   broadcast(replica, { ...statusMessage(replica), isStalled: true });
 }
 
-/** Asks all peers for the batches that are overdue, and prefers another peer from now on. */
+/** If the first missing batch is overdue, asks for all of them again, and prefers another peer from now on. */
 export function retryFetches(replica: Replica): void {
   const { state, settings, now } = replica;
-  if (!isStalled(state)) return;
-  const overdue = missingBatches(state).filter(
-    ([, { fetchRetry }]) => fetchRetry === undefined || takeRetransmission(fetchRetry, now, settings.retransmitTicks),
-  );
-  if (overdue.length > 0) state.catchUp.lastSource = nextPeer(settings, state.catchUp.lastSource);
-  for (const [sequence, slot] of overdue) fetchBatch(replica, sequence, slot, null);
+  const { catchUp } = state;
+  if (!isStalled(state) || now - catchUp.executedAt < (catchUp.batchTicks ?? 0)) return;
+  const missing = missingBatches(state);
+  if (missing[0] === undefined) return;
+  const { fetchRetry } = missing[0][1];
+  if (fetchRetry !== undefined && !takeRetransmission(fetchRetry, now, fetchTimeout(state))) return;
+  catchUp.lastSource = nextPeer(settings, catchUp.lastSource);
+  for (const [sequence, slot] of missing) fetchBatch(replica, sequence, slot, true);
+}
+
+const fetchTimeout = ({ settings, catchUp }: PbftState): number => settings.retransmitTicks + (catchUp.batchTicks ?? 0);
+
+/** Keeps a batch that a peer has sent. */
+export function addBatch({ catchUp, settings }: PbftState, slot: Slot, batch: Batch): void {
+  slot.batches.set(batch.digest, batch);
+  // Each party may be sending on two connections: that of its replica, and that of a client.
+  catchUp.batchTicks = sendingTicks(batch.bytes.length, 2 * settings.nodes.length);
 }
 
 export function lacksBatch({ committed, batches }: Slot): boolean {
@@ -85,12 +97,13 @@ export function missingBatches({ slots, lastExecuted, durable }: PbftState): [nu
   return missing;
 }
 
-/** Asks one peer for a committed batch, or all peers if `source` is null. */
-export function fetchBatch(replica: Replica, sequence: number, slot: Slot, source: NodeId | null): void {
-  slot.fetchRetry ??= startRetransmission(replica.now, replica.settings.retransmitTicks);
+/** Asks one peer for a committed batch. An urgent request goes to all peers, unless their answers could fill the link. */
+export function fetchBatch(replica: Replica, sequence: number, slot: Slot, isUrgent: boolean): void {
+  const { state, settings, now } = replica;
+  slot.fetchRetry ??= startRetransmission(now, fetchTimeout(state));
   const message = { kind: 'fetch-batch', sequence, digest: slot.committed as string } as const;
-  if (source === null) broadcast(replica, message);
-  else send(replica, source, message);
+  if (isUrgent && !state.catchUp.batchTicks) broadcast(replica, message);
+  else send(replica, nextPeer(settings, state.catchUp.lastSource), message);
 }
 
 export function onFetchBatch(replica: Replica, peer: NodeId, { sequence, digest }: MessageOf<'fetch-batch'>): void {
@@ -106,5 +119,5 @@ export function onBatch({ state, settings, cryptography, ignore }: Replica, mess
   if (slot === undefined || !lacksBatch(slot)) return ignore('unrequested batch');
   const batch = parseBatch(message.batch, settings, cryptography, 'accepted');
   if (batch?.digest !== slot.committed) return ignore('invalid batch');
-  slot.batches.set(batch.digest, batch);
+  addBatch(state, slot, batch);
 }

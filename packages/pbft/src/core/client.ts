@@ -130,10 +130,12 @@ export class PbftClient {
    * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
    */
   submit(now: Ticks, operation: Uint8Array, done: (outcome: PbftOutcome) => void): number {
-    const call = this.#call('write', operation, done);
-    this.#queue.set(call.id, call);
-    this.#sendQueued(now);
-    return call.id;
+    return this.#enqueue(now, this.#call('write', operation, done));
+  }
+
+  /** @internal Orders this party's vote to seal the group. */
+  seal(now: Ticks, operation: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    return this.#enqueue(now, this.#call('seal', operation, done));
   }
 
   /**
@@ -159,10 +161,7 @@ export class PbftClient {
    * @throws TROUPE_PBFT_REQUEST_TOO_LARGE
    */
   readInOrder(now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
-    const call = this.#call('query', query, done);
-    this.#queue.set(call.id, call);
-    this.#sendQueued(now);
-    return call.id;
+    return this.#enqueue(now, this.#call('query', query, done));
   }
 
   /**
@@ -278,6 +277,12 @@ export class PbftClient {
     this.#reset(this.#epoch + 1);
   }
 
+  #enqueue(now: Ticks, call: Call): number {
+    this.#queue.set(call.id, call);
+    this.#sendQueued(now);
+    return call.id;
+  }
+
   #reset(epoch: number): void {
     this.#ordered.clear();
     this.#epoch = epoch;
@@ -321,8 +326,7 @@ export class PbftClient {
 
   #orderRead(now: Ticks, digest: string, call: Call): void {
     this.#reads.delete(digest);
-    this.#queue.set(call.id, { ...call, mode: 'query' });
-    this.#sendQueued(now);
+    this.#enqueue(now, { ...call, mode: 'query' });
   }
 
   #complete(now: Ticks, { call, timestamp }: Sent, reply: MessageOf<'reply'>): void {

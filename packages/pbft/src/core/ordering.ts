@@ -5,7 +5,7 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import { type Batch, makeBatch, parseBatch, requestFrameBytesMax } from './batch.ts';
-import { fetchBatch, lacksBatch } from './catch-up.ts';
+import { addBatch, fetchBatch, lacksBatch } from './catch-up.ts';
 import type { Vote } from './durable.ts';
 import { onConflict } from './equivocation.ts';
 import { encodeFrame, equalTags, type Frame, serialize, signedDigest } from './frames.ts';
@@ -119,7 +119,7 @@ export function onPrePrepare(
   if (batch === undefined) return ignore('pre-prepare without a batch');
   const isAuthentic = admitRequests(replica, batch);
   const slot = slotAt(state, sequence);
-  slot.batches.set(digest, batch);
+  addBatch(state, slot, batch);
   slot.proposal = { digest, header, phase: 'received' };
   for (const [sender, vote] of slot.prepares) showPrePrepare(replica, slot, sender, vote);
   if ((isAuthentic && isTimely(replica, batch)) || isValidatedByOthers(replica, slot, digest))
@@ -240,5 +240,5 @@ function tryCommit(replica: Replica, sequence: number, slot: Slot, { view, diges
   for (const vote of slot.commits.values()) if (replica.rules.matches(vote, view, digest)) count++;
   if (count < replica.rules.quorum(replica.settings)) return;
   slot.committed = digest;
-  if (lacksBatch(slot)) fetchBatch(replica, sequence, slot, null);
+  if (lacksBatch(slot)) fetchBatch(replica, sequence, slot, true);
 }

@@ -19,9 +19,10 @@ export function runReads({ state, out }: Replica): void {
   if (state.reading.length === 0) return;
   state.reads = state.reads.filter(({ barrier }) => barrier > state.lastExecuted);
   const queries = state.reading.map(({ request }) => request.message.operation);
+  const clients = state.reading.map(({ request }) => request.client);
   const hasPeek = state.reading.some(({ request }) => request.message.mode === 'peek');
   out.apply(
-    { kind: 'query', queries, ...(hasPeek && { at: { index: state.index, time: state.time as Ticks } }) },
+    { kind: 'query', queries, clients, ...(hasPeek && { at: { index: state.index, time: state.time as Ticks } }) },
     'query',
   );
 }

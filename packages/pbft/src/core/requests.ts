@@ -16,6 +16,7 @@
  */
 
 import type { NodeId, RequestId } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { type ClientRequest, parseRequest, requestFrameBytesMax } from './batch.ts';
 import { equalTags } from './frames.ts';
@@ -31,6 +32,11 @@ import type { Pending } from './state.ts';
 export const REQUEST_AGE_MAX = 50;
 /** A request that a quorum has endorsed is forwarded again once in this many periods. */
 const REFORWARD_PERIODS = 4;
+/**
+ * A forward costs the group several times as much as ordering the request. Forwarding for every client would keep an
+ * overloaded group from recovering, so the clients take turns.
+ */
+const FORWARDS_PER_PERIOD_MAX = threshold('pbft.requests.forwardsPerPeriodMax', 4, [1]);
 const NO_RESULT = new Uint8Array(0);
 
 /** Checks the client's MAC or else its signature, unless this replica has already accepted the same request. */
@@ -221,7 +227,8 @@ export function discard(replica: Replica, { request, waiter }: Pending, reason: 
 export function agePending(replica: Replica): string | null {
   const { state, settings } = replica;
   answerPending(replica, state.pending.keys());
-  const forwarded = new Set<string>();
+  const clients = new Set<string>();
+  const waiting: Pending[] = [];
   let oldest: string | null = null;
   for (const pending of state.pending.values()) {
     const { request } = pending;
@@ -232,21 +239,30 @@ export function agePending(replica: Replica): string | null {
     if (isDue) oldest ??= request.digest;
     if (!isDue && age > REQUEST_AGE_MAX + sending / settings.retransmitTicks) {
       discard(replica, pending, 'stale');
-    } else if (isNext && age > 0 && !forwarded.has(request.client)) {
-      if (!isProvable(replica, request)) {
-        discard(replica, pending, 'unauthenticated');
-        continue;
-      }
-      forwarded.add(request.client);
-      if (sending > 0) {
-        forwardLarge(replica, pending, sending);
-      } else if (!isDue || age % REFORWARD_PERIODS === 1) {
-        state.period.endorsed.add(request.digest);
-        broadcast(replica, { kind: 'forward', request: request.frame });
-      }
+    } else if (isNext && age > 0 && !clients.has(request.client)) {
+      clients.add(request.client);
+      if (sending === 0 && isDue && age % REFORWARD_PERIODS !== 1) continue;
+      // The primary must receive the request for which it may be replaced.
+      if (request.digest === state.watched) forward(replica, pending);
+      else waiting.push(pending);
     }
   }
+  const lastTurn = ({ request }: Pending): number => state.usage.get(request.client)?.forwardedAt ?? 0;
+  waiting.sort((a, b) => lastTurn(a) - lastTurn(b));
+  for (const pending of waiting.slice(0, FORWARDS_PER_PERIOD_MAX.value)) forward(replica, pending);
   return oldest;
+}
+
+function forward(replica: Replica, pending: Pending): void {
+  const { state, settings } = replica;
+  const { request } = pending;
+  const usage = state.usage.get(request.client);
+  if (usage !== undefined) usage.forwardedAt = state.periods;
+  if (!isProvable(replica, request)) return discard(replica, pending, 'unauthenticated');
+  const sending = sendingTicks(request.frame.length, settings.nodes.length);
+  if (sending > 0) return forwardLarge(replica, pending, sending);
+  state.period.endorsed.add(request.digest);
+  broadcast(replica, { kind: 'forward', request: request.frame });
 }
 
 /** Endorses a large request by its digest. The request itself follows later, with backoff, to replicas that may lack it. */

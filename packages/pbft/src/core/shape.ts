@@ -56,6 +56,8 @@ export interface PbftStatus {
   readonly pendingRequests: number;
   /** The number of records that the replica has begun to write, and that are on its disk. Absent in release 0.2. */
   readonly writes?: { readonly begun: number; readonly finished: number };
+  /** How many more parties must call `handle.seal`. The group is sealed at 0. Absent before release 0.5. */
+  readonly missingSealVotes?: number;
   /** Present while the replica cannot write its records. */
   readonly isDiskFailing?: true;
   /** The replicas against which this replica holds an equivocation proof. */
@@ -95,6 +97,8 @@ export interface PbftOperation {
   readonly isQuery: boolean;
   /** The authenticated client that sent the request. */
   readonly client?: string;
+  /** @internal Present for a vote to seal the group, and for a write after the seal. The machine only reports it. */
+  readonly missingSealVotes?: number;
   readonly data: Uint8Array;
 }
 
@@ -104,6 +108,8 @@ export type PbftCommand =
   | {
       readonly kind: 'query';
       readonly queries: readonly Uint8Array[];
+      /** The authenticated client of each query. */
+      readonly clients?: readonly string[];
       /** The position of the last operation. Present if a query is a peek. */
       readonly at?: Pick<PbftOperation, 'index' | 'time'>;
     }

@@ -43,8 +43,8 @@ export interface PbftState {
 
   /** Authenticated requests that have no result yet, by digest, oldest first. */
   readonly pending: Map<string, Pending>;
-  /** The pending requests and reads of each client, counted against its limits. */
-  readonly usage: Map<string, { count: number; bytes: number }>;
+  /** The pending requests and reads of each client, counted against its limits, and the period of its last forward. */
+  readonly usage: Map<string, { count: number; bytes: number; forwardedAt?: number }>;
   /** The request digests that each other replica recently endorsed, oldest first. */
   readonly endorsements: Map<NodeId, Set<string>>;
   /** Clients with a MAC that failed at some replica. */
@@ -168,6 +168,8 @@ export interface CatchUp {
   /** Batches are fetched from the peer after this one. */
   lastSource: NodeId;
   executedAt: number;
+  /** The time that the latest batch needs on a link that all peers share. Missing batches are assumed to be alike. */
+  batchTicks?: number;
   /** After a transfer, the replica starts another only if it executes nothing for this long. */
   graceTicks: number;
 }

@@ -3,6 +3,7 @@ import { isSynchronized } from './log-clock.ts';
 import type { MessageOf } from './messages.ts';
 import { primaryOf } from './options.ts';
 import { broadcast, persist, type Replica } from './replica.ts';
+import { missingSealVotes } from './sealing.ts';
 import type { PbftStatus } from './shape.ts';
 import { isStalled, needsState, type PbftState } from './state.ts';
 
@@ -40,6 +41,7 @@ export function statusOf(state: PbftState): PbftStatus {
     index: state.index,
     stableCheckpoint: durable.stable.sequence,
     pendingRequests: state.pending.size,
+    missingSealVotes: missingSealVotes(state),
     writes: { begun: durable.records, finished: durable.records - state.disk.unacknowledged.length },
     equivocators: [...durable.proofs.keys()].sort(),
     dropped: { ...state.dropped },

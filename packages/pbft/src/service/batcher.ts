@@ -20,6 +20,8 @@ export interface BatcherOptions {
   readonly kind: 'command' | 'query';
   readonly requestBytesMax: number;
   readonly admission?: Admission | undefined;
+  /** Returns an error while the replicas do not admit this client. */
+  readonly rejection?: (() => Error | undefined) | undefined;
   /** Sends an operation. @returns a function that abandons it */
   send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
 }
@@ -55,7 +57,8 @@ export class Batcher {
     check: (options: Options) => void,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      if (this.closedWith !== undefined) throw this.closedWith;
+      const error = this.closedWith ?? this.options.rejection?.();
+      if (error !== undefined) throw error;
       if (options === undefined) checkCaller();
       else check(options);
       const signal = options?.signal;
@@ -207,7 +210,7 @@ export class Batcher {
     for (const call of this.pending()) {
       if (!call.isStarted) continue;
       if (!call.isOverdue(now)) earliest = Math.min(earliest, call.deadline);
-      else this.giveUp(call, unavailable(call.timeout));
+      else this.giveUp(call, this.options.rejection?.() ?? unavailable(call.timeout));
     }
     this.queue = this.queue.filter((call) => !call.isSettled);
     this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
@@ -265,6 +268,7 @@ function sessionEnded(outcome: PbftOutcome): Error {
   return outcomeUnknown('the group has been created again or restored, and no longer has the session of this handle');
 }
 
-function machineFailed(kind: string, { message }: Failure): Error {
+function machineFailed(kind: string, { message, isSealed }: Failure): Error {
+  if (isSealed) return serviceError('TROUPE_PBFT_SEALED', message);
   return serviceError('TROUPE_PBFT_MACHINE_FAILED', `The machine failed on a ${kind}: ${message}`, { reason: message });
 }

@@ -58,7 +58,7 @@ export class Connection {
 
   /** Sends an operation with one of the client's methods. @returns a function that abandons it */
   request(
-    method: 'submit' | 'read' | 'readInOrder' | 'peek',
+    method: 'submit' | 'seal' | 'read' | 'readInOrder' | 'peek',
     operation: Uint8Array,
     done: (outcome: PbftOutcome) => void,
   ): () => void {

@@ -8,7 +8,7 @@ export const PBFT_SERVICE_ERRORS = {
     'A key file cannot be read, or a replica or client has no key in the key set. Create a key set for these names with `troupe pbft keygen`.',
   TROUPE_PBFT_KEYS_INVALID: 'A key set is malformed or has an unknown format version. Restore the original key files.',
   TROUPE_PBFT_KEYS_FOREIGN:
-    'A private key, a store or a running group belongs to another key set. Use the keys and the authentication mode that the group was started with.',
+    'A private key, a store or a running group belongs to another key set, or a client has been revoked. Use the keys and the authentication mode that the group was started with.',
   TROUPE_PBFT_KEYS_NOT_WRITTEN:
     'The key files could not be written. Existing files are never replaced. Choose a new or empty directory that is writable.',
   TROUPE_PBFT_ROSTER_INVALID:
@@ -27,6 +27,8 @@ export const PBFT_SERVICE_ERRORS = {
   TROUPE_PBFT_OVERLOADED: "The handle's request queue is full. Wait for pending requests before sending more.",
   TROUPE_PBFT_CLOSED:
     'The handle is closed, and the call had no effect. Start the group again, or attach a new handle.',
+  TROUPE_PBFT_SEALED:
+    'The parties have sealed the group, and the command was not applied. Attach with the roster of the group that replaces it.',
   TROUPE_PBFT_REFUSED:
     'The key-value machine rejected a command or query, and nothing changed. `data.reason` names the limit or the unknown lease.',
   TROUPE_PBFT_COMPACTED:

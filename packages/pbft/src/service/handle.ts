@@ -1,5 +1,5 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
 import { askCheck, GroupChecks } from '@troupe/replication/internal';
@@ -13,9 +13,11 @@ import {
   memberStatuses,
   type RequestOptions,
   seriesOf,
+  TIMEOUT_DEFAULT,
   watchMembers,
   writeBackup,
 } from '@troupe/service-kit';
+import { isParty } from '../core/sealing.ts';
 import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier } from '../index.ts';
 import { pbftBackup } from './backup.ts';
 import { Batcher } from './batcher.ts';
@@ -30,6 +32,7 @@ import { COPY } from './replica-machine.ts';
 import { isEvent, proofsIn, statusIn } from './reports.ts';
 
 const FOLLOW_MILLISECONDS = 50;
+const SEAL_POLL_MILLISECONDS = 500;
 const CONSISTENCIES = ['linearizable', 'stale', 'read-index', 'lease'] as const;
 
 /** The options of `handle.read`. */
@@ -63,6 +66,8 @@ export interface HandleParts {
   readonly ownsGroup: boolean;
   /** Whether the replicas are behind direct links, so that a cluster has no say in finding them. */
   readonly isDirect?: true;
+  /** Returns an error while the replicas do not admit this client. */
+  readonly rejection?: () => Error | undefined;
 }
 
 /**
@@ -81,6 +86,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly #queries: Batcher;
   readonly #copies: Batcher;
   readonly #peeks: Batcher;
+  readonly #sealVotes: Batcher;
   /** The latest view that each replica has reported. */
   readonly #views = new Map<NodeId, number>();
   /** @internal */
@@ -96,7 +102,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     const members = { ids: () => group.nodes, find: (id: NodeId) => replicas.get(id) };
     this.checks = new GroupChecks(lifetime, 'pbft', members, group.faults);
     const client = keys.privateKeys[0]?.name as string;
-    const cryptography = cryptographyOf(keys);
+    const cryptography = cryptographyOf({ ...keys, clients: keys.clients.filter(({ name }) => name === client) });
     this.#verifier = cryptography;
     const connection = new Connection(host, replicas, { ...group, client }, cryptography, {
       onRejected: (rejecting) => {
@@ -122,6 +128,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
         kind,
         requestBytesMax: group.requestBytesMax,
         admission: kind === 'command' ? this.checks.admission : undefined,
+        rejection: parts.rejection,
         send: (operation, done) => connection.request(method(), operation, kind === 'command' ? timed(done) : done),
       });
     this.#connection = connection;
@@ -129,6 +136,8 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     this.#queries = batcher('query', readMethod);
     this.#peeks = batcher('query', () => 'peek');
     this.#copies = batcher('query', () => 'readInOrder');
+    // Like a query, a vote is safe to repeat.
+    this.#sealVotes = batcher('query', () => 'seal');
     this.watch(({ node, indication }) => {
       if (indication.kind === 'view-changed') this.#views.set(node, indication.view);
     });
@@ -235,6 +244,46 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     return await writeBackup(lifetime.host, file, pbftBackup(version, replicaSource(lifetime.host, endpoint))(run));
   }
 
+  /**
+   * Votes to end the group's writes permanently, and resolves when a quorum of the parties has voted. Every backup then
+   * has all acknowledged commands, and further commands reject with `TROUPE_PBFT_SEALED`. Reads continue.
+   *
+   * The handle needs the key of a replica in a roster. A vote cannot be withdrawn, and the call is safe to repeat.
+   *
+   * @throws (rejects) TROUPE_PBFT_OUTCOME_UNKNOWN if the call ends before the group is sealed. After TROUPE_OPTION_INVALID
+   * or TROUPE_PBFT_UNAVAILABLE, no vote was sent.
+   */
+  async seal(options: RequestOptions = {}): Promise<void> {
+    checkRequestOptions('handle.seal', options);
+    const { lifetime, group, keys } = this.#parts;
+    const { host, name } = lifetime;
+    const client = keys.privateKeys[0]?.name as string;
+    if (!isParty(group, client)) throw optionInvalid('key', 'that of a replica in a roster, to seal a group', client);
+    const deadline = host.now() + (options.timeout ?? TIMEOUT_DEFAULT);
+    // Earlier releases cannot order a vote, and report no count.
+    const canVote = (status: PbftStatus | Error) => !(status instanceof Error) && status.missingSealVotes !== undefined;
+    while ([...(await this.status()).values()].filter(canVote).length < group.quorum) {
+      if (options.signal?.aborted) throw CLIENT_ERRORS.cancelled(options.signal);
+      if (lifetime.isClosed) throw CLIENT_ERRORS.closed();
+      const message = `Cannot seal '${name}': ${group.quorum} replicas must answer, and run release 0.5 or later. Check handle.status().`;
+      if (host.now() >= deadline) throw serviceError('TROUPE_PBFT_UNAVAILABLE', message);
+      await host.sleep(SEAL_POLL_MILLISECONDS);
+    }
+    let missingVotes: unknown = group.quorum;
+    let cause: unknown;
+    try {
+      for (let timeout = deadline - host.now(); timeout > 0; timeout = deadline - host.now()) {
+        missingVotes = await this.#sealVotes.call(null, { ...options, timeout }, checkCommandOptions);
+        await host.sleep(SEAL_POLL_MILLISECONDS);
+      }
+    } catch (error) {
+      if (isTroupeError(error, 'TROUPE_PBFT_SEALED')) return;
+      cause = error;
+    }
+    const message = `'${name}' is not known to be sealed: it lacks up to ${missingVotes} of ${group.quorum} votes. A vote that was sent stays valid. Call seal again, at every party.`;
+    throw serviceError('TROUPE_PBFT_OUTCOME_UNKNOWN', message, { missingVotes }, cause);
+  }
+
   /** @internal Whether a table may use the formats of release 0.5. Parties have no cluster that knows their releases. */
   async supportsTableFormat(): Promise<boolean> {
     const { lifetime, replicas, group } = this.#parts;
@@ -265,10 +314,8 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
 
   #fail(error: Error, isUnapplied: boolean): void {
     this.#connection.close(!isUnapplied && !this.#parts.ownsGroup);
-    this.#commands.close(error, isUnapplied);
-    this.#queries.close(error, isUnapplied);
-    this.#peeks.close(error, isUnapplied);
-    this.#copies.close(error, isUnapplied);
+    for (const each of [this.#commands, this.#queries, this.#peeks, this.#copies, this.#sealVotes])
+      each.close(error, isUnapplied);
   }
 
   #askAll(kind: 'status' | 'proofs', options: RequestOptions): Promise<Map<NodeId, { reply: unknown } | Error>> {

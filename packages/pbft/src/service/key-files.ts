@@ -1,6 +1,6 @@
 /** A key set on disk: `public.json`, and one `NAME.private.json` per replica and client. */
 import { join } from 'node:path';
-import { currentDisk, readText } from '@troupe/service-kit';
+import { currentDisk } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
 import { checkKeySet, type KeySet, type NamedKeys } from './keys.ts';
 
@@ -82,18 +82,23 @@ export async function readKeyFile<T>(path: string, action = 'keygen'): Promise<T
     const message = `Cannot read the key file ${path}: ${why}. Create keys with: npx troupe pbft ${action}`;
     return serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, cause);
   };
-  const text = await readText(currentDisk(), path).catch((error: Error) => {
-    throw missing(causeOf(error).message, error);
-  });
-  if (text === undefined) throw missing('it does not exist (ENOENT)');
+  const bytes = await currentDisk()
+    .readFile(path)
+    .catch((error: Error) => {
+      throw missing(causeOf(error).message, error);
+    });
+  if (bytes === undefined) throw missing('it does not exist (ENOENT)');
   let advice = 'Restore the original file.';
   try {
-    // trim() also removes a byte order mark.
+    // Windows PowerShell writes UTF-16. The first character after a byte order mark is ASCII, so one of its bytes is 0.
+    const zero = bytes.subarray(0, 4).indexOf(0);
+    const text = new TextDecoder(zero < 0 ? 'utf-8' : zero % 2 === 1 ? 'utf-16le' : 'utf-16be').decode(bytes);
     const content = JSON.parse(text.trim()) as T & { readonly version?: unknown };
     if (content.version === VERSION) return content;
   } catch {
     // The parser's message is not passed on, because it may quote a private key.
-    advice = 'It is not a valid JSON object. Check for comments and trailing commas, or restore the original file.';
+    advice =
+      'It is not a valid JSON object. Check for comments, trailing commas and an encoding other than UTF-8 or UTF-16, or restore the original file.';
   }
   const message = `${path} is not a PBFT key file of version ${VERSION}. ${advice}`;
   throw serviceError('TROUPE_PBFT_KEYS_INVALID', message, { path });

@@ -19,10 +19,13 @@ export class Failure {
   readonly message: string;
   /** The result fits in a reply by itself, so a query can be repeated in a smaller operation. */
   readonly isCrowdedOut: boolean;
+  /** The machine did not run, because the group is sealed. */
+  readonly isSealed: boolean;
 
-  constructor(message: string, isCrowdedOut = false) {
+  constructor(message: string, isCrowdedOut = false, isSealed = false) {
     this.message = message;
     this.isCrowdedOut = isCrowdedOut;
+    this.isSealed = isSealed;
   }
 }
 
@@ -76,6 +79,14 @@ export function encodeResults(values: readonly unknown[], run: (value: unknown) 
   }
   if (!isNumeric) return tagged(Encoding.Plain, plainToBytes(results));
   return tagged(Encoding.Numbers, new Uint8Array(new Float64Array(results as number[]).buffer));
+}
+
+/** Checkpoints contain this failure, so its text must not change. */
+const SEALED = ['The group is sealed, so the command was not applied. Attach with the next roster.', false, true];
+
+/** Answers each call with the number of votes that a seal still needs, or with a `Failure` if the group is sealed. */
+export function encodeSealResults(values: readonly unknown[], missingVotes: number): Uint8Array {
+  return tagged(Encoding.Plain, plainToBytes(values.map(() => (missingVotes > 0 ? missingVotes : [...SEALED]))));
 }
 
 /** Returns one value or `Failure` per call. The bytes are trusted, because a correct replica has vouched for them. */

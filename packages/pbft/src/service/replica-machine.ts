@@ -2,7 +2,7 @@
 
 import type { Machine } from '@troupe/actors';
 import type { Ticks } from '@troupe/protocol';
-import { type CopyQuery, StateCopies } from '@troupe/replication';
+import type { CopyQuery, StateCopies } from '@troupe/replication';
 import type { StateSamples } from '@troupe/replication/internal';
 import { atOnce, type LogIndex, restoreInTurns, type StateMachine } from '@troupe/state-machine';
 import {
@@ -19,7 +19,8 @@ import {
   snapshotPages,
 } from '@troupe/state-machine/internal';
 import type { PbftCommand, PbftOperation, PbftResult } from '../index.ts';
-import { decodeOperation, encodeResults } from './operations.ts';
+import { ClientCopies } from './client-copies.ts';
+import { decodeOperation, encodeResults, encodeSealResults } from './operations.ts';
 import { replicasByClient } from './parties/roster.ts';
 import type { Replica } from './replica.ts';
 
@@ -33,7 +34,7 @@ export interface Running<State> {
   /** Whether a checkpoint or a restore is in progress. */
   isBusy?: boolean;
   /** The backups that this replica is serving. They are not replicated. */
-  copies?: StateCopies;
+  copies?: ClientCopies;
   /** The copies for `backupReplica`, which other replicas do not have. */
   ownCopies?: StateCopies;
   /** The position of the last ordered query about a copy. */
@@ -67,12 +68,17 @@ export function replicaMachine<State, Command, Query>(
   const { afterCheckpoint, finishScans } = hooksOf(machine);
 
   /** Correct replicas give equal answers, because they run these queries at the same position. */
-  const copy = (running: Running<State>, request: CopyQuery, ordered: Position | undefined): unknown => {
+  const copy = (
+    running: Running<State>,
+    client: string,
+    request: CopyQuery,
+    ordered: Position | undefined,
+  ): unknown => {
     // A query that is retransmitted while it runs is repeated without a position. A page is the same at any position.
     const at = ordered ?? (request.kind === 'copy-page' ? running.copiedAt : undefined);
     if (at === undefined) return { kind: 'copy-lost' };
     running.copiedAt = at;
-    const copies = (running.copies ??= new StateCopies());
+    const copies = (running.copies ??= new ClientCopies()).of(client);
     // An answer must not depend on how far this replica has come. `applyInTurns` has usually done this work.
     if (request.kind === 'copy-page') atOnce(copies.complete());
     return copies.answer({ ...request, hasTail: false } as CopyQuery, at, () =>
@@ -80,16 +86,18 @@ export function replicaMachine<State, Command, Query>(
     );
   };
 
-  const query = (running: Running<State>, data: Uint8Array, at?: Position): Uint8Array =>
+  const query = (running: Running<State>, client: string, data: Uint8Array, at?: Position): Uint8Array =>
     encodeResults(decodeOperation(data), (each) => {
       const request = (each as { readonly [COPY]?: CopyQuery } | null | undefined)?.[COPY];
-      return request === undefined ? machine.query(running.state, each as Query) : copy(running, request, at);
+      return request === undefined ? machine.query(running.state, each as Query) : copy(running, client, request, at);
     });
 
-  const execute = (running: Running<State>, { index, time, isQuery, client = '', data }: PbftOperation): Uint8Array => {
-    if (isQuery) return query(running, data, { index, time });
+  const execute = (running: Running<State>, operation: PbftOperation): Uint8Array => {
+    const { index, time, isQuery, client = '', data, missingSealVotes } = operation;
+    if (missingSealVotes !== undefined) return encodeSealResults(decodeOperation(data), missingSealVotes);
+    if (isQuery) return query(running, client, data, { index, time });
     const at = { index: index as LogIndex, time, sender: running.parties.get(client) ?? client };
-    running.copies?.record(undefined, at);
+    running.copies?.dropIdle(at);
     running.at = at;
     running.result = encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
     running.samples?.onChanged();
@@ -161,7 +169,10 @@ export function replicaMachine<State, Command, Query>(
         case 'execute':
           return executeAll(running, command.operations);
         case 'query':
-          return { kind: 'results', results: command.queries.map((data) => query(running, data, command.at)) };
+          return {
+            kind: 'results',
+            results: command.queries.map((data, i) => query(running, command.clients?.[i] ?? '', data, command.at)),
+          };
         case 'snapshot':
           return { kind: 'snapshot', data: machine.snapshot(running.state) };
         case 'restore':

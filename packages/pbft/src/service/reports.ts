@@ -31,6 +31,7 @@ export function statusIn(reply: unknown, id: NodeId, group: GroupOptions): PbftS
     (mode === 'normal' || mode === 'view-change' || mode === 'state-transfer') &&
     ['lastExecuted', 'index', 'stableCheckpoint', 'pendingRequests'].every((name) => isCount(status[name])) &&
     (writes === undefined || ['begun', 'finished'].every((name) => isCount(fieldsOf(writes)[name]))) &&
+    isCount(status['missingSealVotes'] ?? 0) &&
     isNames(equivocators) &&
     isNames(suspectedClients) &&
     fieldsOf(dropped) === dropped &&

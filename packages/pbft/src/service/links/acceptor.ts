@@ -5,7 +5,7 @@ import type { ClientHost } from '@troupe/service-kit';
 import { serviceError } from '../errors.ts';
 import type { KeySet, NamedKeys } from '../keys.ts';
 import { fieldsOf } from '../reports.ts';
-import { BYTES_MAX, decodeReport, encodeFailure, encodeReport, LINK_VERSION } from './bodies.ts';
+import { BYTES_MAX, decodeReport, encodeFailure, encodeReport, FOREIGN, LINK_VERSION } from './bodies.ts';
 import { EMPTY, Kind, type LinkFrame } from './framing.ts';
 import { Link } from './link.ts';
 import { Quota } from './quota.ts';
@@ -125,9 +125,8 @@ export class Acceptor {
     const { version, group, name, role } = fieldsOf(hello);
     if (version !== LINK_VERSION) return `the link protocol must have version ${LINK_VERSION}`;
     const peer = this.#peers.get(name);
-    if (peer === undefined || !this.#transport.isHeldBy(socket, peer.entry))
-      return 'the roster has no entry with this name and key';
-    if (group !== this.#group) return `the group or the roster differs from ${this.#group}`;
+    if (peer === undefined || !this.#transport.isHeldBy(socket, peer.entry)) return FOREIGN.entry;
+    if (group !== this.#group) return `${FOREIGN.group} from ${this.#group}`;
     const { message, request } = this.#served.bytesMax;
     const limits: Record<number, number> = { [Kind.Request]: request, [Kind.Report]: BYTES_MAX.report };
     if (role === 'replica' && peer.isReplica) {

@@ -6,6 +6,12 @@ export const LINK_VERSION = 1;
 export const BYTES_MAX = { hello: 1_024, failure: 2_048, report: 64 << 10 } as const;
 const FAILURE_LENGTH_MAX = 500;
 
+/** The beginnings of the rejections that only another roster can fix. They are part of the link protocol. */
+export const FOREIGN = {
+  entry: 'the roster has no entry with this name and key',
+  group: 'the group or the roster differs',
+} as const;
+
 /** The first frame on a connection. TLS proves the key, and this names the roster entry that must have it. */
 export interface Hello {
   readonly version: number;

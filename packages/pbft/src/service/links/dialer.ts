@@ -1,13 +1,15 @@
 /** The connection to one replica. It reconnects with a backoff, and matches replies to requests. */
 import { nextPause } from '@troupe/protocol/internal';
 import type { Cancel, ClientHost } from '@troupe/service-kit';
+import { LARGE_BYTES } from '../../core/pacing.ts';
 import { serviceError } from '../errors.ts';
 import type { NamedKeys } from '../keys.ts';
 import { RESULTS_BYTES_MAX } from '../operations.ts';
-import { BYTES_MAX, decodeFailure, decodeReport, encodeReport, type Hello } from './bodies.ts';
+import { BYTES_MAX, decodeFailure, decodeReport, encodeReport, FOREIGN, type Hello } from './bodies.ts';
 import { Kind, type LinkFrame } from './framing.ts';
 import { Link } from './link.ts';
 import { type Address, parseAddress, type Transport } from './transport.ts';
+import { RECEIPT_ID_MIN, UnreadFrames } from './unread-frames.ts';
 
 /** @units milliseconds */
 const RECONNECT = { min: 50, max: 2_000 } as const;
@@ -28,7 +30,7 @@ export interface LinkRequest {
 }
 
 interface Pending {
-  readonly hasBytes: boolean;
+  readonly request: LinkRequest;
   resolve(reply: unknown): void;
   reject(error: Error): void;
   readonly cancelTimer: Cancel;
@@ -39,6 +41,8 @@ type Peer = NamedKeys & { readonly address: string };
 export class Dialer {
   /** Why there is no connection, or undefined if there is one. */
   problem: Error | undefined;
+  /** Set while the replica's roster does not admit this party. */
+  rejection: string | undefined;
   /** Resolves when the first attempt has succeeded or failed. */
   readonly attempted: Promise<void>;
   onConnected: (() => void) | undefined;
@@ -48,7 +52,11 @@ export class Dialer {
   readonly #hello: Hello;
   readonly #pending = new Map<number, Pending>();
   readonly #firstAttempt = Promise.withResolvers<void>();
+  /** The PBFT frames of the pending requests. */
+  readonly #asked = new Set<Uint8Array | undefined>();
   #link: Link;
+  /** Undefined without an established connection. */
+  #unread: UnreadFrames | undefined;
   #lastId = 0;
   #pause = 0;
   #cancelRetry: Cancel | undefined;
@@ -67,21 +75,26 @@ export class Dialer {
 
   /** Sends a frame that needs no reply. It is lost if there is no connection. */
   send(kind: number, body: Uint8Array): void {
-    if (this.problem === undefined) this.#link.send(kind, 0, body);
+    this.#unread?.send(kind, 0, body);
   }
 
   /** Resolves with the replica's unchecked reply. @throws (rejects) TROUPE_PBFT_UNAVAILABLE */
   request(request: LinkRequest, timeout: number): Promise<unknown> {
-    if (this.problem !== undefined) return Promise.reject(this.problem);
+    if (this.#unread === undefined) return Promise.reject(this.problem);
     const id = (this.#lastId = (this.#lastId % 2 ** 30) + 1);
     const { frame } = request;
-    if (!this.#link.send(frame === undefined ? Kind.Report : Kind.Request, id, frame ?? encodeReport(request)))
+    // The replica answers every request that it receives, so the earlier copy is enough.
+    if (this.#asked.has(frame)) return Promise.resolve({ kind: 'dropped', reason: 'superseded' });
+    // A large request may still be queued after its timeout.
+    const channel = (frame?.length ?? 0) < LARGE_BYTES ? this.#link : this.#unread;
+    if (!channel.send(frame === undefined ? Kind.Report : Kind.Request, id, frame ?? encodeReport(request)))
       return Promise.reject(this.#error('it does not read its connection'));
     if (this.#pending.size >= PENDING_MAX)
       this.#fail(this.#pending.keys().next().value as number, 'it does not answer');
+    if (frame !== undefined) this.#asked.add(frame);
     return new Promise((resolve, reject) => {
       const cancelTimer = this.#host.after(timeout, () => this.#fail(id, `it did not answer within ${timeout} ms`));
-      this.#pending.set(id, { hasBytes: request.kind === 'proofs', resolve, reject, cancelTimer });
+      this.#pending.set(id, { request, resolve, reject, cancelTimer });
     });
   }
 
@@ -123,8 +136,11 @@ export class Dialer {
   }
 
   #onHandshake({ kind, body }: LinkFrame): void {
-    if (kind === Kind.Failure) return this.#reject(`it rejected the connection (${decodeFailure(body)})`);
+    const reason = decodeFailure(body);
+    this.rejection = Object.values(FOREIGN).find((text) => reason.startsWith(text));
+    if (kind === Kind.Failure) return this.#reject(`it rejected the connection (${reason})`);
     this.#link.establish(REPLIES);
+    this.#unread = new UnreadFrames(this.#host, this.#link);
     this.problem = undefined;
     this.#hasLoggedRejection = false;
     this.#firstAttempt.resolve();
@@ -132,10 +148,12 @@ export class Dialer {
   }
 
   #onReply({ kind, id, body }: LinkFrame): void {
+    if (id >= RECEIPT_ID_MIN) return this.#unread?.onReceipt(id);
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
     if (kind === Kind.Failure) return this.#fail(id, `it rejected the request (${decodeFailure(body)})`);
-    const reply = kind === Kind.Request ? { kind: 'reply', frame: body } : decodeReport(body, pending.hasBytes);
+    const reply =
+      kind === Kind.Request ? { kind: 'reply', frame: body } : decodeReport(body, pending.request.kind === 'proofs');
     this.#take(id)?.resolve(reply);
   }
 
@@ -143,6 +161,8 @@ export class Dialer {
     if (this.#link.isEstablished && this.#pause === 0 && !this.#isClosed)
       this.#host.log.warn({ replica: this.#peer.name, reason }, 'the link to a PBFT replica is down');
     this.problem = this.#error(reason);
+    this.#unread?.close();
+    this.#unread = undefined;
     for (const id of this.#pending.keys()) this.#take(id)?.reject(this.problem);
     this.#firstAttempt.resolve();
     this.#scheduleRetry();
@@ -160,6 +180,7 @@ export class Dialer {
   #take(id: number): Pending | undefined {
     const pending = this.#pending.get(id);
     this.#pending.delete(id);
+    this.#asked.delete(pending?.request.frame);
     pending?.cancelTimer();
     return pending;
   }

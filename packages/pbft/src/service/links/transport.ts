@@ -43,7 +43,11 @@ export function transportOf(own: NamedKeys, listed: NamedKeys): Transport {
   // `isHeldBy` takes the place of the check against an authority.
   const options = { secureContext, rejectUnauthorized: false };
   return {
-    connect: (address, onConnected) => tls.connect({ ...address, ...options }, onConnected).setNoDelay(),
+    connect(address, onConnected) {
+      // An ingress routes by this name. RFC 6066 allows neither an IP address nor a trailing dot.
+      const servername = net.isIP(address.host) === 0 ? address.host.replace(/\.$/, '') : '';
+      return tls.connect({ ...address, ...options, servername }, onConnected).setNoDelay();
+    },
     accept: (socket) => new tls.TLSSocket(socket.setNoDelay(), { ...options, isServer: true, requestCert: true }),
     isHeldBy(socket, owner) {
       const presented = (socket as tls.TLSSocket).getPeerX509Certificate()?.publicKey;

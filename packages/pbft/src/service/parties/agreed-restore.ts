@@ -35,7 +35,9 @@ export async function agreedPoint({ restore }: Roster, backup: OpenBackup): Prom
   if (restore === undefined) throw mismatch('the roster names no backup. Build one with: troupe pbft roster --restore');
   const own = await describeBackup(backup, 0);
   if (own.state !== restore.state || own.index !== restore.index)
-    throw mismatch('its state is not the one in the roster. Stop all writes before the parties take their backups.');
+    throw mismatch(
+      'its state is not the one in the roster. Seal the group with handle.seal(), and take the backups again.',
+    );
   if (own.time > restore.time)
     throw mismatch("it is later than the roster's backup. Build the roster from the last one.");
   const { margin } = backup.counters.source;

@@ -34,6 +34,7 @@ export async function attachParty<Command, Query, Result, Answer>(
       version: machine.version,
       ownsGroup: false,
       isDirect: true,
+      rejection: () => party.rejection(),
     });
   });
 }

@@ -2,6 +2,7 @@
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type GroupName, type Lifetime, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { serviceError } from '../errors.ts';
 import { type AttachOptions, type Prepared, prepare } from '../group-options.ts';
 import { type KeySet, type NamedKeys, publicKeysOf } from '../keys.ts';
 import { type Hello, LINK_VERSION } from '../links/bodies.ts';
@@ -69,6 +70,15 @@ export class Party {
   /** The reason for each replica that is not connected. */
   get problems(): Error[] {
     return [...this.dialers.values()].flatMap(({ problem }) => problem ?? []);
+  }
+
+  /** Returns an error while at least one correct replica does not admit this party. */
+  rejection(): Error | undefined {
+    const reasons: string[] = [];
+    for (const [id, { rejection }] of this.dialers) if (rejection !== undefined) reasons.push(`${id}: ${rejection}`);
+    if (reasons.length <= this.settings.group.faults) return undefined;
+    const message = `The replicas reject '${this.self}' (${reasons.join('; ')}). Its key has been revoked, or the group has been replaced. Ask the parties for the current roster.`;
+    return serviceError('TROUPE_PBFT_KEYS_FOREIGN', message, { client: this.self });
   }
 
   /** Returns the dialled replicas in the form that a handle uses. */

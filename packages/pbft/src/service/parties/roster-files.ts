@@ -2,20 +2,28 @@
 import { basename, dirname } from 'node:path';
 import { serviceError } from '../errors.ts';
 import { readKeyFile, writeKeyFiles } from '../key-files.ts';
-import type { NamedKeys } from '../keys.ts';
-import { checkRoster, generateParty, type Roster, type RosterEntry } from './roster.ts';
+import { isNamedKeys, type NamedKeys } from '../keys.ts';
+import { fieldsOf } from '../reports.ts';
+import { checkEntries, checkRoster, generateParty, type Roster, type RosterEntry } from './roster.ts';
 
 const FORMATS = { key: 'troupe-pbft-private-key', entry: 'troupe-pbft-entry', roster: 'troupe-pbft-roster' } as const;
+const CLIENT_FIELDS = ['name', 'signing', 'agreement'];
+const REPLICA_FIELDS = [...CLIENT_FIELDS, 'address'];
 
 /**
- * Reads and validates the file that `troupe pbft roster` wrote.
+ * Reads and validates the file that `troupe pbft roster` wrote. An unknown field causes a process warning.
  *
  * @throws (rejects) TROUPE_PBFT_KEYS_MISSING, TROUPE_PBFT_KEYS_INVALID, TROUPE_PBFT_ROSTER_INVALID
  */
 export async function readRoster(file: string): Promise<Roster> {
-  const { replicas, clients, restore } = await read<Roster>(file, 'roster');
+  const { replicas, clients, restore, ...others } = await read<Roster>(file, 'roster');
   const roster = { replicas, clients, ...(restore !== undefined && { restore }) };
-  checkRoster(roster);
+  const unknown = [
+    ...unknownFields(others, []),
+    ...unknownFields(replicas, REPLICA_FIELDS),
+    ...unknownFields(clients, CLIENT_FIELDS),
+  ];
+  validate(file, unknown, () => checkRoster(roster));
   return roster;
 }
 
@@ -26,12 +34,18 @@ export async function readRoster(file: string): Promise<Roster> {
  */
 export async function readKey(file: string): Promise<NamedKeys> {
   const { name, signing, agreement } = await read<NamedKeys>(file, 'key');
-  return { name, signing, agreement };
+  const key = { name, signing, agreement };
+  if (isNamedKeys(key)) return key;
+  throw serviceError('TROUPE_PBFT_KEYS_INVALID', `${file} lacks a valid name or key. Restore the original file.`, {
+    path: file,
+  });
 }
 
-/** Reads a party's public entry. `createRoster` validates it. */
-export function readEntry(file: string): Promise<RosterEntry> {
-  return read(file, 'entry');
+/** Reads and validates a party's public entry. */
+export async function readEntry(file: string): Promise<RosterEntry> {
+  const entry = await read<RosterEntry>(file, 'entry');
+  validate(file, unknownFields(entry, REPLICA_FIELDS), () => checkEntries([entry], 'address' in entry ? [entry] : []));
+  return entry;
 }
 
 /** Generates a party's keys, and returns the paths of the private and the public file. */
@@ -48,6 +62,24 @@ export async function writeRoster(file: string, roster: Roster): Promise<void> {
   checkRoster(roster);
   const content = { format: FORMATS.roster, ...roster };
   await writeKeyFiles(dirname(file), [{ name: basename(file), isPrivate: false, content }]);
+}
+
+/** Lists the other fields of an object, or of the objects in an array. */
+function unknownFields(objects: unknown, known: readonly string[]): string[] {
+  const fields = [objects].flat().flatMap((each) => Object.keys(fieldsOf(each)));
+  return fields.filter((field) => !['version', 'format', ...known].includes(field));
+}
+
+/** An unknown field alone is no error, because files with notes in them have always been accepted. */
+function validate(path: string, unknown: readonly string[], check: () => void): void {
+  const names = [...new Set(unknown)].map((name) => JSON.stringify(name)).join(', ');
+  const note = names && ` Unknown fields are ignored: ${names}. Check their spelling.`;
+  try {
+    check();
+  } catch (error) {
+    throw serviceError('TROUPE_PBFT_ROSTER_INVALID', `${path}: ${(error as Error).message}${note}`, { path });
+  }
+  if (note !== '') process.emitWarning(`${path}:${note}`);
 }
 
 async function read<T>(path: string, kind: keyof typeof FORMATS): Promise<T> {

@@ -1,6 +1,7 @@
 /** The public list of the parties of a group. Each party generates its own key, and publishes only its entry. */
-import { diffieHellman, hash } from 'node:crypto';
+import { diffieHellman, hash, type KeyObject } from 'node:crypto';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { CLIENT_SUFFIX } from '../../core/sealing.ts';
 import { serviceError } from '../errors.ts';
 import {
   checkKeySet,
@@ -43,7 +44,6 @@ export interface Roster {
 
 const REPLICAS_MIN = 4;
 const NAME_LENGTH_MAX = 64;
-const CLIENT_SUFFIX = '.client';
 const NAME_RULE = `at most ${NAME_LENGTH_MAX} letters, digits, "_", "." and "-", not ending in "${CLIENT_SUFFIX}"`;
 const RESTORE_NUMBERS = ['index', 'time', 'takenAt', 'restoredAt'] as const;
 /** Leaves enough safe integers for the restored group. */
@@ -91,17 +91,24 @@ export function checkRoster(roster: Roster): void {
   const entries = [...replicas, ...clients];
   if (replicas.length < REPLICAS_MIN)
     throw invalid(`it has ${replicas.length} entries with an address, and a group needs ${REPLICAS_MIN} replicas`);
-  for (const { name, address } of replicas)
-    if (parseAddress(address) === undefined) throw invalid(`the address of ${name} is not HOST:PORT`);
-  for (const entry of entries) {
-    if (!isPartyName(entry.name)) throw invalid(`the name ${entry.name} must have ${NAME_RULE}`);
-    if (!canAgree(entry)) throw invalid(`the agreement key of ${entry.name} is unusable`);
-  }
+  checkEntries(entries, replicas);
   mustDiffer(entries, 'name', ({ name }) => name.toLowerCase());
   mustDiffer(replicas, 'address', ({ address }) => address.toLowerCase());
   for (const use of ['signing', 'agreement'] as const)
     mustDiffer(entries, `${use} key`, (entry) => Buffer.from(entry[use], 'base64url').toString('hex'));
   if (restore !== undefined && !isRestore(restore)) throw invalid("'restore' is malformed");
+}
+
+/** @param replicas the entries that need an address @throws TROUPE_PBFT_ROSTER_INVALID */
+export function checkEntries(entries: readonly RosterEntry[], replicas: readonly RosterEntry[]): void {
+  if (!entries.every(isNamedKeys)) throw invalid('an entry lacks a valid name or key');
+  for (const { name, address } of replicas)
+    if (parseAddress(address) === undefined) throw invalid(`the address of ${name} is not HOST:PORT`);
+  const anyKey = deriveKey('', '', 'agreement');
+  for (const entry of entries) {
+    if (!isPartyName(entry.name)) throw invalid(`the name ${entry.name} must have ${NAME_RULE}`);
+    if (!canAgree(entry, anyKey)) throw invalid(`the agreement key of ${entry.name} is unusable`);
+  }
 }
 
 /**
@@ -155,9 +162,9 @@ function isRestore(restore: unknown): boolean {
 }
 
 /** A point of small order makes the key agreement fail with every private key, so any key serves for the test. */
-function canAgree(entry: NamedKeys): boolean {
+function canAgree(entry: NamedKeys, privateKey: KeyObject): boolean {
   try {
-    diffieHellman({ privateKey: deriveKey('', '', 'agreement'), publicKey: publicKey(entry, 'agreement') });
+    diffieHellman({ privateKey, publicKey: publicKey(entry, 'agreement') });
     return true;
   } catch {
     return false;
