@@ -16,9 +16,12 @@ import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, broadcastVote, hold, isPrimary, persist, type Replica, sendFrame } from './replica.ts';
 import { admit, authenticateRelayed, discard, isEndorsed, isProvable } from './requests.ts';
 import { sessionOf } from './sessions.ts';
-import { awaitsLostState, type OwnCommit, type Pending, type Slot, slotAt } from './state.ts';
+import { awaitsLostState, type OwnCommit, type PbftState, type Pending, type Slot, slotAt } from './state.ts';
 
-/** As the primary, orders pending requests while the pipeline and the log have room. */
+/**
+ * As the primary, orders pending requests while the pipeline and the log have room. A round costs more than a request, so a
+ * batch overlaps the previous one only if it can be as large.
+ */
 export function propose(replica: Replica): void {
   const { state, settings, durable, cryptography, rules } = replica;
   if (state.pending.size === 0 || !durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings))
@@ -29,6 +32,7 @@ export function propose(replica: Replica): void {
   for (;;) {
     const sequence = Math.max(state.lastProposed, state.lastExecuted, durable.stable.sequence) + 1;
     if (sequence > highest || sequence > state.lastExecuted + settings.pipelineMax) return;
+    if (sequence > state.lastExecuted + 1 && state.pending.size < 2 * requestsAt(state, sequence - 1)) return;
     const chosen = nextBatch(replica);
     if (chosen.length === 0 || !rules.mayPropose(state, chosen)) return;
     for (const pending of chosen) pending.isProposed = true;
@@ -54,6 +58,11 @@ export function propose(replica: Replica): void {
     prePrepare(replica, sequence, batch.digest, encodeFrame(body, [signature]));
     broadcastFrame(replica, encodeFrame(body, tags, batch.bytes));
   }
+}
+
+function requestsAt({ slots }: PbftState, sequence: number): number {
+  const slot = slots.get(sequence);
+  return (slot?.proposal && slot.batches.get(slot.proposal.digest)?.requests.length) ?? 0;
 }
 
 /** Selects the oldest requests whose predecessors in their sessions are already executed, proposed or selected. */

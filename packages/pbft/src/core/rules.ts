@@ -22,7 +22,7 @@ export interface Rules {
   countsPrepare(sender: NodeId, primary: NodeId): boolean;
   /** A vote counts only for the view and digest that it names. @paper §4.2 */
   matches(vote: Vote, view: number, digest: string): boolean;
-  /** The primary never waits for a batch to fill. Batches form while the pipeline is full. @paper thesis §5.1.4 */
+  /** An idle primary never waits for a batch to fill. Batches form while earlier ones are in flight. @paper thesis §5.1.4 */
   mayPropose(state: PbftState, batch: readonly Pending[]): boolean;
   /** Whether an ordered request executes. @paper §4.1 */
   executes(sessions: SessionTable, request: ClientRequest): boolean;

@@ -31,6 +31,8 @@ export class Link {
   /** This link's part of the quota's `unsentBytes`. */
   #unsentBytes = 0;
   #isWriting = false;
+  /** Whether a frame of this interval has made a ping unnecessary. */
+  #hasSent = false;
   #missedPings = 0;
   #cancelTimer: Cancel;
 
@@ -62,6 +64,7 @@ export class Link {
   /** Queues a frame. The frames of one turn share a write. @returns false if the frame was dropped */
   send(kind: number, id: number, body: Uint8Array): boolean {
     if (this.isClosed || this.#quota.unsentBytes >= UNSENT_BYTES_MAX) return false;
+    this.#hasSent = true;
     this.#countUnsent(costOf(body));
     if (this.#outbound.push({ kind, id, body }) === 1) void this.#host.nextTurn().then(() => this.#flush());
     return true;
@@ -118,7 +121,8 @@ export class Link {
   #onInterval(): void {
     if (!this.#socket.isPaused() && ++this.#missedPings >= MISSED_PINGS_MAX)
       return this.close('the peer did not respond');
-    if (this.isEstablished) this.send(Kind.Ping, 0, EMPTY);
+    if (this.isEstablished && !this.#hasSent) this.send(Kind.Ping, 0, EMPTY);
+    this.#hasSent = false;
     this.#cancelTimer = this.#host.after(PING_INTERVAL, () => this.#onInterval());
   }
 }
