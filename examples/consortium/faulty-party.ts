@@ -9,9 +9,9 @@ import { type Address, encodeFrames, Kind, parseAddress, rosterId, transportOf }
 import { byzantine } from '@troupe/pbft/testing';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
-import { ledger } from '../byzantine-ledger/ledger.ts';
+import { owned } from './accounts.ts';
 
-export const Ledger = pbft.definePbft(import.meta, 'Ledger', ledger, {
+export const Ledger = pbft.definePbft(import.meta, 'Ledger', owned, {
   core: (cryptographyOf) => byzantine(cryptographyOf, () => ['equivocate']),
 });
 

@@ -15,8 +15,9 @@ import { freePorts } from '@troupe/nats/testing';
 import { createSystem, isTroupeError } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { ledger } from '../byzantine-ledger/ledger.ts';
+import { owned } from './accounts.ts';
 import type { Fault } from './faulty-party.ts';
-import { Ledger, owned } from './ledger.ts';
+import { Ledger } from './ledger.ts';
 
 const HONEST = ['exchange', 'insurer', 'regulator'];
 /** The first by name is the first primary. */
