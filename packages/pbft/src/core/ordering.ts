@@ -32,7 +32,7 @@ export function propose(replica: Replica): void {
   for (;;) {
     const sequence = Math.max(state.lastProposed, state.lastExecuted, durable.stable.sequence) + 1;
     if (sequence > highest || sequence > state.lastExecuted + settings.pipelineMax) return;
-    if (sequence > state.lastExecuted + 1 && state.pending.size < 2 * requestsAt(state, sequence - 1)) return;
+    if (sequence > state.lastExecuted + 1 && !hasEnoughToFollow(state, sequence - 1)) return;
     const chosen = nextBatch(replica);
     if (chosen.length === 0 || !rules.mayPropose(state, chosen)) return;
     for (const pending of chosen) pending.isProposed = true;
@@ -60,9 +60,11 @@ export function propose(replica: Replica): void {
   }
 }
 
-function requestsAt({ slots }: PbftState, sequence: number): number {
-  const slot = slots.get(sequence);
-  return (slot?.proposal && slot.batches.get(slot.proposal.digest)?.requests.length) ?? 0;
+function hasEnoughToFollow({ slots, pending }: PbftState, previous: number): boolean {
+  const slot = slots.get(previous);
+  let missing = (slot?.proposal && slot.batches.get(slot.proposal.digest)?.requests.length) ?? 0;
+  for (const { isProposed } of pending.values()) if (!isProposed && --missing <= 0) return true;
+  return false;
 }
 
 /** Selects the oldest requests whose predecessors in their sessions are already executed, proposed or selected. */

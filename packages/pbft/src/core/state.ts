@@ -237,7 +237,7 @@ function createCatchUpState({
 }: PbftSettings): Pick<PbftState, 'transfer' | 'catchUp' | 'retention' | 'hasLostState'> {
   return {
     transfer: null,
-    catchUp: { goal: 0, lastSource: self, executedAt: 0, graceTicks: 0 },
+    catchUp: { goal: 0, lastSource: self, executedAt: 0, batchTicks: 0, graceTicks: 0 },
     retention: { receivers: new Map(), batches: new Map(), certificates: new Map(), bytes: 0 },
     hasLostState: false,
   };
