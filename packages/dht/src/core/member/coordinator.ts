@@ -12,6 +12,7 @@ import { transitTicks } from '../messages/call.ts';
 import type { BodyOf } from '../messages/messages.ts';
 import type { BatchRequest } from '../messages/requests.ts';
 import { admit, newRegister, WRITTEN } from '../state/admission.ts';
+import { PROBED_BYTES_MIN, sendProbe } from '../state/probe.ts';
 import { includesMajority, isQuorum, quorumOf, readTargets, writeTargets } from '../state/quorum.ts';
 import type { Batch, Pending, Step } from '../state/state.ts';
 import { Outbox } from './outbox.ts';
@@ -116,7 +117,25 @@ export function retryBatches(step: Step): void {
   for (const batch of state.batches.values()) {
     if (now - batch.startedAt >= timeoutTicks) expire(step, batch);
     else if (now - batch.sentAt >= retryTicks * 2 ** batch.retries + transitTicks(bytesOf(batch), retryTicks))
-      resend(step, batch, batch.retries + 1);
+      retry(step, batch);
+  }
+}
+
+/** A member that may still be receiving or sending large values gets a probe instead of a repeat. */
+function retry(step: Step, batch: Batch): void {
+  const earlier = new Map(bytesOf(batch) < PROBED_BYTES_MIN ? [] : batch.recipients);
+  const overdue = new Set<NodeId>();
+  resend(step, batch, batch.retries + 1, (to) => {
+    if (earlier.has(to)) overdue.add(to);
+    return !earlier.has(to);
+  });
+  for (const to of overdue) batch.recipients?.set(to, sendProbe(step, to, earlier.get(to)));
+}
+
+/** Repeats the operations that a member has not answered, if it has answered their batch's probe. */
+export function onProbed(step: Step, from: NodeId, id: number): void {
+  for (const batch of step.state.batches.values()) {
+    if (batch.recipients?.get(from) === id) resend(step, batch, batch.retries, (to) => to === from);
   }
 }
 
@@ -197,10 +216,10 @@ function repair(step: Step, outbox: Outbox, index: number, pending: Pending): bo
   return false;
 }
 
-function resend(step: Step, batch: Batch, retries: number): void {
+function resend(step: Step, batch: Batch, retries: number, admits?: (to: NodeId) => boolean): void {
   batch.retries = retries;
   batch.sentAt = step.now;
-  const outbox = new Outbox(step, batch);
+  const outbox = new Outbox(step, batch, admits);
   for (const [index, pending] of batch.pending.entries()) {
     if (pending !== null) dispatch(step, outbox, index, pending, retries);
   }

@@ -8,7 +8,7 @@ import { checkSameLayout } from '../ring/ring.ts';
 import { send } from '../state/journal.ts';
 import { noteMemory } from '../state/memory.ts';
 import type { Step } from '../state/state.ts';
-import { onValues, onWritten } from './coordinator.ts';
+import { onProbed, onValues, onWritten } from './coordinator.ts';
 import { onRead, onWrite } from './replica.ts';
 import { adoptRing, advanceTransition, onTransferred } from './ring-change.ts';
 
@@ -60,6 +60,7 @@ function dispatch(step: Step, from: NodeId, { generation, body }: DhtMessage): v
     case 'compare':
       return onCompare(step, from, body);
     case 'compared':
+      onProbed(step, from, body.id);
       onCompared(step, body);
       return advanceTransition(step);
     case 'pull':

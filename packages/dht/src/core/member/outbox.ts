@@ -20,13 +20,16 @@ interface Writes {
 export class Outbox {
   readonly #step: Step;
   readonly #batch: Batch;
+  readonly #admits: ((to: NodeId) => boolean) | undefined;
   #reads: Map<NodeId, Reads> | undefined;
   #writes: Map<NodeId, Writes> | undefined;
   #clocks: Set<NodeId> | undefined;
 
-  constructor(step: Step, batch: Batch) {
+  /** @param admits limits the members that get reads and values */
+  constructor(step: Step, batch: Batch, admits?: (to: NodeId) => boolean) {
     this.#step = step;
     this.#batch = batch;
+    this.#admits = admits;
   }
 
   askClock(to: NodeId): void {
@@ -34,6 +37,7 @@ export class Outbox {
   }
 
   read(to: NodeId, index: number, key: string, durable: boolean): void {
+    if (this.#admits?.(to) === false) return;
     this.#reads ??= new Map();
     let reads = this.#reads.get(to);
     if (reads === undefined) this.#reads.set(to, (reads = { indexes: [], keys: [], durable }));
@@ -43,6 +47,7 @@ export class Outbox {
   }
 
   write(to: NodeId, index: number, key: string, entry: Entry): void {
+    if (this.#admits?.(to) === false) return;
     this.#writes ??= new Map();
     let writes = this.#writes.get(to);
     if (writes === undefined) this.#writes.set(to, (writes = { indexes: [], keys: [], entries: [], bytes: 0 }));
@@ -59,6 +64,7 @@ export class Outbox {
   send(): void {
     const { id, generation } = this.#batch;
     for (const [to, { indexes, keys, durable }] of this.#reads ?? []) {
+      this.#noteRecipient(to);
       send(this.#step, to, { kind: 'read', id, indexes, keys, durable }, generation);
     }
     for (const to of this.#clocks ?? []) this.#sendWrites(to, { indexes: [], keys: [], entries: [], bytes: 0 });
@@ -67,6 +73,12 @@ export class Outbox {
 
   #sendWrites(to: NodeId, { indexes, keys, entries }: Writes): void {
     const { id, generation } = this.#batch;
+    if (keys.length > 0) this.#noteRecipient(to);
     send(this.#step, to, { kind: 'write', id, indexes, keys, entries }, generation);
+  }
+
+  /** A probe that was sent before this message proves nothing about it. */
+  #noteRecipient(to: NodeId): void {
+    (this.#batch.recipients ??= new Map()).set(to, null);
   }
 }

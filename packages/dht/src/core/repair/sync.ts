@@ -9,6 +9,7 @@ import type { BodyOf, Cursor } from '../messages/messages.ts';
 import type { TransferProgress } from '../messages/requests.ts';
 import type { Replicas } from '../ring/placement.ts';
 import { mergeKey, send, sendWhenDurable } from '../state/journal.ts';
+import { PROBED_BYTES_MIN, sendProbe } from '../state/probe.ts';
 import type { DhtState, Job, Step } from '../state/state.ts';
 
 const SAMPLES_MAX = 100;
@@ -73,10 +74,10 @@ export function retryJobs(step: Step): void {
   for (const job of state.jobs) {
     if (job.id === null) continue;
     if (now - job.askedAt < timeoutTicks) {
-      if (now - job.sentAt >= retryTicks + Math.max(0, job.sentAt - job.askedAt)) transmit(step, job, job.id);
+      if (now - job.sentAt >= retryTicks + Math.max(0, job.sentAt - job.askedAt)) repeat(step, job, job.id);
     } else if (job.purpose === 'transfer') {
       // A timeout of at most `retryTicks` has left no time for a resend.
-      if (job.sentAt <= job.askedAt) transmit(step, job, job.id);
+      if (job.sentAt <= job.askedAt) repeat(step, job, job.id);
       job.askedAt = now;
       reportTransfer(step);
     } else {
@@ -105,6 +106,8 @@ export function onCompare(step: Step, from: NodeId, { id, partitions, roots }: B
 }
 
 export function onCompared(step: Step, { id, partitions }: BodyOf<'compared'>): void {
+  const probed = step.state.jobs.find(({ probe }) => probe === id);
+  if (probed?.id != null) return transmit(step, probed, probed.id);
   const job = step.state.jobs.find((candidate) => candidate.id === id);
   const source = job?.sources[0];
   if (job === undefined || source === undefined || job.cursor !== null) return;
@@ -142,9 +145,11 @@ export function onChunk(step: Step, { id, keys, entries, cursor }: BodyOf<'chunk
   const source = job?.sources[0];
   if (job === undefined || source === undefined || job.cursor === null) return;
   const { purpose } = job;
+  const bytes = keys.reduce((sum, key, i) => sum + entryBytes(key, entries[i] as Entry), 0);
+  if (bytes >= PROBED_BYTES_MIN) job.hasLargeChunks = true;
+  if (purpose === 'transfer') state.transfer.bytes += bytes;
   for (const [i, key] of keys.entries()) {
     const entry = entries[i] as Entry;
-    if (purpose === 'transfer') state.transfer.bytes += entryBytes(key, entry);
     const isNew = purpose === 'check' ? !covers(getEntry(state.store, key), entry) : mergeKey(state, key, entry);
     if (!isNew) continue;
     if (job.behind++ < SAMPLES_MAX) job.samples.push({ key, peer: source.peer });
@@ -178,11 +183,18 @@ function ask(step: Step, job: Job): void {
   transmit(step, job, job.id);
 }
 
+function repeat(step: Step, job: Job, id: number): void {
+  if (job.cursor === null || !job.hasLargeChunks) return transmit(step, job, id);
+  job.sentAt = step.now;
+  job.probe = sendProbe(step, (job.sources[0] as Job['sources'][number]).peer, job.probe);
+}
+
 function transmit(step: Step, job: Job, id: number): void {
   const { store, full, self } = step.state;
   const { peer, partitions } = job.sources[0] as Job['sources'][number];
   const { cursor } = job;
   job.sentAt = step.now;
+  job.probe = null;
   // A transfer can bring any amount of data, so it waits for free memory.
   if (cursor !== null && job.purpose === 'transfer' && full.includes(self)) return;
   if (cursor === null) {

@@ -142,6 +142,8 @@ export interface Batch {
   /** The number of resends at the current epoch. */
   retries: number;
   sentAt: number;
+  /** The members that have been sent reads or values, each with the id of its unanswered probe. */
+  recipients?: Map<NodeId, number | null>;
 }
 
 export interface Pending {
@@ -182,6 +184,9 @@ export interface Job {
   id: number | null;
   askedAt: number;
   sentAt: number;
+  /** Whether a large chunk has arrived. A pull is then repeated only after the answer to a probe, which has this id. */
+  hasLargeChunks?: boolean;
+  probe?: number | null;
   behind: number;
   readonly samples: { readonly key: string; readonly peer: NodeId }[];
   readonly unreachable: NodeId[];
