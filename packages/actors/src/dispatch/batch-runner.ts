@@ -41,7 +41,7 @@ export class BatchRunner {
         done++;
         this.kind = taken.kind;
         this.handle(cell, taken.kind, taken.payload, taken.origin);
-        if (stats[CHECKS_CLOCK] !== 0 && done < meter.batchSize) this.checkClock(cell);
+        if (stats[CHECKS_CLOCK] !== 0) this.checkClock(cell, done);
         if (isSingle || (cell.flags & ~UNEVENTFUL) !== 0) break;
         if ((stats[Stat.Enqueued] as number) > enough) {
           meter.fillBatch();
@@ -49,9 +49,7 @@ export class BatchRunner {
         }
       }
     } catch (error) {
-      // This is a runtime error, since `handle` catches handler errors. Keep serving the other actors.
-      this.setRunning(undefined);
-      kernel.lifecycle.broken(cell, error);
+      this.onRuntimeError(cell, error);
     }
     this.setRunning(undefined);
     if (cell.more !== undefined) kernel.admission.release(cell);
@@ -59,10 +57,17 @@ export class BatchRunner {
   };
 
   /** Ends the batch if it has become slow. The watchdog requests one check with each ping, and protocols need all. */
-  private checkClock(cell: Cell): void {
+  private checkClock(cell: Cell, done: number): void {
+    if (done >= this.meter.batchSize) return;
     const { stats, host, dispatcher } = this.kernel;
     if (dispatcher.protocols.isEmpty) stats[CHECKS_CLOCK] = 0;
     if (cell.type.core === undefined && host.clock.now() - this.meter.batchTime >= SLICE_MS) this.meter.shrinkBatch();
+  }
+
+  /** `handle` catches the errors of handlers. After any other error, the node keeps serving its other actors. */
+  private onRuntimeError(cell: Cell, error: unknown): void {
+    this.setRunning(undefined);
+    this.kernel.lifecycle.broken(cell, error);
   }
 
   private setRunning(cell: Cell | undefined): void {

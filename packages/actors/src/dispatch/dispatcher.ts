@@ -199,7 +199,8 @@ export class Dispatcher {
     stats[Stat.Serving] = 1;
     this.runner.run(cell, true);
     cell.flags &= ~Flag.Scheduled;
-    const isFull = this.count(cell, 1) || (stats[Stat.Enqueued] as number) > enough;
+    if (this.onBatch !== undefined) this.onBatch(cell, 1);
+    const isFull = meter.count(1) || (stats[Stat.Enqueued] as number) > enough;
     if (isFull) meter.readClock(cell);
     const hasOtherWork = cell.isRunnable || this.queue.size > 0 || !this.close.isEmpty;
     if (isFull || hasOtherWork || !this.hasMailBehindHandler) {
@@ -229,7 +230,10 @@ export class Dispatcher {
     if (!this.isExpected) this.kernel.host.turns.soon(this.runNow);
   }
 
-  /** It is a closure for the same reason as `HandlerCalls.call`. */
+  /**
+   * It is a closure for the same reason as `HandlerCalls.call`. Further calls here can use up V8's inlining budget
+   * before `runner.run` is inlined: check the benchmark `local/ping-pong`.
+   */
   private readonly turn = (): void => {
     const { queue, meter } = this;
     const { stats, host } = this.kernel;
@@ -244,24 +248,31 @@ export class Dispatcher {
     stats[Stat.Serving] = 1;
     while (!isOver && (queue.size > 0 || this.closes())) {
       cell = queue.shift();
-      assert((cell.flags & Flag.Scheduled) !== 0, 'an actor in the run queue to be marked as scheduled');
       // Snapshots must record the actor before it runs.
       cell.record();
       const done = cell.isRunnable ? this.runner.run(cell, false) : 0;
       if (cell.isRunnable && (cell.depth > 0 || (cell.flags & Flag.Urgent) !== 0)) queue.push(cell);
       else cell.flags &= ~Flag.Scheduled;
-      if (this.count(cell, done)) isOver = meter.readClock(cell);
+      if (this.onBatch !== undefined) this.onBatch(cell, done);
+      if (meter.count(done)) isOver = meter.readClock(cell);
       if (stats[CHECKS_CLOCK] !== 0 && queue.size > 0 && this.protocols.mayBeDelayedBy(cell)) {
         next = this.afterMicrotask;
         break;
       }
     }
+    this.endTurn(cell, isOver, next);
+  };
+
+  /** Flushes outbound messages, and schedules `next` if actors are still waiting. */
+  private readonly endTurn = (last: Cell | undefined, isOver: boolean, next: () => void): void => {
+    const { queue, meter } = this;
+    const { stats, host } = this.kernel;
     if (isOver) this.closes();
     stats[Stat.Serving] = 0;
     // Flush before reading the clock, because other nodes are waiting.
     host.transport.flush();
-    if (meter.streak.isEstablished && !isOver && this.hasMailBehindHandler) meter.keepBatchOpen(cell);
-    else meter.endBatch(cell);
+    if (meter.streak.isEstablished && !isOver && this.hasMailBehindHandler) meter.keepBatchOpen(last);
+    else meter.endBatch(last);
     if (queue.size === 0) return this.changePhase(Phase.Active, Phase.Idle);
     this.stamp = meter.batchTime;
     if (isOver) this.yield();
@@ -305,7 +316,9 @@ export class Dispatcher {
       while (cell.depth > 0 && !meter.isSliceOver) {
         cell.record();
         if (!cell.isRunnable) break;
-        this.count(cell, this.runner.run(cell, false));
+        const done = this.runner.run(cell, false);
+        this.onBatch?.(cell, done);
+        meter.count(done);
         meter.readClock(cell);
         if (cell.depth === 0) this.closes();
       }
@@ -314,12 +327,6 @@ export class Dispatcher {
     stats[Stat.Serving] = 0;
     host.transport.flush();
   };
-
-  /** Reports the messages that an actor has handled. @returns whether the batch is full */
-  private count(cell: Cell, messages: number): boolean {
-    if (this.onBatch !== undefined) this.onBatch(cell, messages);
-    return this.meter.count(messages);
-  }
 
   /** Runs the end-of-turn tasks. @returns whether they scheduled any actors */
   private closes(): boolean {
