@@ -260,3 +260,24 @@ it("renews a token that all of a shared client's workspaces use", async () => {
   const posts = ['a', 'b', 'c'].map((name) => workspace.run(name, () => client.room(name).ask.post('x')));
   expect(await Promise.all(posts)).toEqual([1, 1, 1]);
 });
+
+it('does not mistake a key for a tracing header', async () => {
+  const { clientOf, signal } = await serveWith('x-tracer-key');
+  const users = new AsyncLocalStorage<string>();
+  const { follow } = clientOf('', { headers: () => ({ 'x-tracer-key': users.getStore() as string }) }).room('a');
+  const greet = () => take(follow.greeting(undefined, { signal }), 1);
+  expect(await Promise.all([users.run('ann', greet), users.run('bob', greet)])).toEqual([['hello ann'], ['hello bob']]);
+});
+
+it("does not hold the next user's calls behind a slow call of the last", async () => {
+  const { clientOf } = await serveWith('x-api-key');
+  let user = 'ann';
+  const { room } = clientOf('', { headers: () => ({ 'x-api-key': user }) });
+  const slow = room('a')
+    .ask.cancellable(60_000)
+    .catch((error: unknown) => error);
+  await room('b').ask.post('x');
+  user = 'bob';
+  expect(await room('b').ask.post('y')).toBe(2);
+  expect(await slow).toMatchObject({ code: 'TROUPE_WEB_USER_CHANGED', kind: 'outcome-unknown' });
+});

@@ -54,6 +54,8 @@ it.each([
     expect((await pages.next()).value.trim()).toBe('1’');
     expect([await ask.post('y'), (await pages.next()).value.trim()]).toEqual([2, '2’']);
     await until(() => transport === 'HTTP' || Socket.receipts > 0, 'the session to move to the socket');
+    // This frame confirms the pages, so no other is in flight during the logout.
+    if (resave) await ask.echo('');
     await until(() => counts.started - counts.closed === 1, 'the replaced responses to end');
     await fetch(`${url}/../logout`, { headers: { cookie } });
     await expect(pages.next()).rejects.toMatchObject({ code: 'TROUPE_WEB_UNAUTHENTICATED' });

@@ -1,5 +1,6 @@
 /** What a gateway and its client send to each other. This is the only module that both sides import. */
 
+import { StandardRPCJsonSerializer } from '@orpc/client/standard';
 import type { ErrorKind } from '@troupe/protocol';
 
 /** One exposed operation. `Verb` is the property of the client's ref that has its method. */
@@ -97,6 +98,8 @@ export interface Message {
   readonly isLost?: true;
   /** With `isLost`: the session's gateway has stopped, or is a replica outside this gateway's cluster. */
   readonly isHomeUnknown?: true;
+  /** With `isLost`: the frame's user is not its `owner`. Release 0.4 does not report it. */
+  readonly isUserChanged?: true;
   readonly updates?: readonly SessionUpdate[];
   /** The response ends here, because it was replaced or has nothing left to wait for. */
   readonly isLast?: true;
@@ -160,7 +163,7 @@ const toBase64 = (bytes: Uint8Array): string => btoa(Array.from(bytes, (byte) =>
 const fromBase64 = (text: string): Uint8Array => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
 
 /** Values that oRPC would otherwise change. It reserves the lower type numbers. */
-export const SERIALIZERS = [
+const SERIALIZERS = [
   {
     type: 21,
     condition: (value: unknown): boolean => value instanceof Uint8Array,
@@ -180,3 +183,9 @@ export const SERIALIZERS = [
     deserialize: (text: string): ArrayBufferLike => fromBase64(text).buffer,
   },
 ];
+
+export const serializer: StandardRPCJsonSerializer = new StandardRPCJsonSerializer({
+  customJsonSerializers: SERIALIZERS,
+});
+
+export const decode = (encoded: Encoded): [unknown] => serializer.deserialize(...encoded) as [unknown];

@@ -1,9 +1,9 @@
 /** A client's calls and streams in the order in which they were made, and what its session knows of each. */
 
-import { type Failure, FRAME_OPERATIONS_MAX, type Operation, type SessionUpdate } from '../contract.ts';
+import { decode, type Failure, FRAME_OPERATIONS_MAX, type Operation, type SessionUpdate } from '../contract.ts';
 import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
-import { backoff, decode, lost, type RequestFailure } from './transport.ts';
+import { backoff, lost, type RequestFailure } from './transport.ts';
 import { areSame } from './users.ts';
 
 export interface Entry {
@@ -77,6 +77,10 @@ export class Operations {
     this.#readers.delete(reader);
     if (typeof known === 'function') known();
     else if (known !== undefined) this.#drop(known);
+  }
+
+  get acceptedCalls(): Entry[] {
+    return [...this.entries.values()].filter(({ task, isAccepted }) => isAccepted && task instanceof PendingCall);
   }
 
   get unacceptedCalls(): Entry[] {

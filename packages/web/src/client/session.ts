@@ -111,10 +111,6 @@ export class Session {
     this.#timeout = timeout;
   }
 
-  get #hasAcceptedCalls(): boolean {
-    return this.operations.calls.length > this.operations.unacceptedCalls.length;
-  }
-
   get isIdle(): boolean {
     return this.operations.isEmpty && this.#attempt === undefined;
   }
@@ -136,8 +132,8 @@ export class Session {
 
   #onChange(isUrgent: boolean): void {
     this.#isDirty ||= isUrgent;
-    if ((isUrgent && !this.#mustWait) || (this.#link?.isHandingOver && this.#mustWait && !this.#hasAcceptedCalls))
-      this.#wait(undefined);
+    const isHandedOver = this.#link?.isHandingOver && this.operations.acceptedCalls.length === 0;
+    if (this.#mustWait ? isHandedOver : isUrgent) this.#wait(undefined);
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     queueMicrotask(() => {
@@ -296,9 +292,9 @@ export class Session {
   }
 
   #onMessage(exchange: Exchange, message: Message, size: number): void {
-    const { receipt, isLost, isHomeUnknown, updates = [], isLast, error } = message;
+    const { receipt, isLost, updates = [], isLast, error } = message;
     if (receipt !== undefined) this.#onReceipt(exchange, receipt);
-    if (isLost) return this.#onLost(exchange, isHomeUnknown === true);
+    if (isLost) return this.#onLost(exchange, message);
     if (exchange !== this.#link) return error && this.#onFailure(exchange, error);
     this.#watch(exchange, IDLE_MAX, lost);
     for (const update of updates) {
@@ -353,14 +349,14 @@ export class Session {
     this.#onChange(operations.unaccepted.length > 0);
   }
 
-  #onLost(exchange: Exchange, isHomeUnknown: boolean): void {
+  #onLost(exchange: Exchange, { isHomeUnknown, isUserChanged }: Message): void {
     exchange.unsend?.();
     const link = this.#link;
     // The frame may have come from another user than the session's, whose calls have not been tried yet.
     for (const entry of exchange.fresh) entry.isTried = false;
     // An open response shows that the session still exists, so another request may reach its replica.
     const isMiss = isHomeUnknown && link !== undefined && ++this.#misses < MISSES_MAX;
-    const isHandover = !isHomeUnknown && link !== undefined && !link.isHandingOver && this.#hasAcceptedCalls;
+    const isHandover = !isHomeUnknown && link && !link.isHandingOver && this.operations.acceptedCalls.length > 0;
     if (exchange.isOnSocket || !(isMiss || isHandover)) this.#socket.close();
     if (isHandover) {
       link.isHandingOver = true;
@@ -371,6 +367,8 @@ export class Session {
       this.#attempt = undefined;
       return this.#onChange(true);
     }
+    // Their retries would take each new session from the next user.
+    if (isUserChanged) for (const entry of this.operations.acceptedCalls) this.operations.end(entry, USER_CHANGED);
     this.operations.restart();
     this.#reset(true);
     if (this.#wasLost) this.#wait(backoff(this.#failures++));
@@ -498,6 +496,12 @@ const OVERLOADED: RequestFailure = {
   code: 'TROUPE_WEB_OVERLOADED',
   kind: 'overloaded',
   message: 'The gateway did not accept the call in time, because too many were sent or waiting. Send less.',
+};
+
+const USER_CHANGED: RequestFailure = {
+  code: 'TROUPE_WEB_USER_CHANGED',
+  kind: 'outcome-unknown',
+  message: "Another user signed in before the call was answered. Repeat it with the first user's credentials.",
 };
 
 const USER_UNKNOWN: RequestFailure = {

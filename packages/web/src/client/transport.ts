@@ -1,7 +1,6 @@
 /** Sends one request to the gateway, and finds out whether a failed one can have reached it. */
 
-import { StandardRPCJsonSerializer } from '@orpc/client/standard';
-import { type Encoded, type Failure, RPC_PATH, SERIALIZERS } from '../contract.ts';
+import { type Failure, RPC_PATH, serializer } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
 
@@ -22,10 +21,6 @@ export const NOT_FOUND = 'TROUPE_WEB_NOT_FOUND';
 
 /** Only Node.js reports that a connection was never made. */
 const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];
-
-export const serializer: StandardRPCJsonSerializer = new StandardRPCJsonSerializer({
-  customJsonSerializers: SERIALIZERS,
-});
 
 export class Transport {
   readonly #url: URL;
@@ -111,8 +106,6 @@ export function encode(input: unknown): string {
     throw new GatewayError(unsendable('input', cause));
   }
 }
-
-export const decode = (encoded: Encoded): [unknown] => serializer.deserialize(...encoded) as [unknown];
 
 export const unsendable = (what: string, cause: unknown): RequestFailure => ({
   code: 'TROUPE_WEB_REQUEST_INVALID',

@@ -6,7 +6,7 @@
 import type { Transport } from './transport.ts';
 
 /** These headers differ for each request, and name no user. */
-const TRACING = /trace|baggage|request-id|correlation-id/;
+const TRACING = /(trace(parent|state|-?id|-context)?|baggage|request-id|correlation-id)$/;
 const TOKENS = ['authorization', 'cookie'];
 /** The sets of headers and of tokens that are remembered. The oldest is forgotten first. */
 const KNOWN_MAX = 1_000;

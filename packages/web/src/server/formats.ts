@@ -2,10 +2,9 @@
 
 import { StandardRPCSerializer } from '@orpc/client/standard';
 import { ORPCError } from '@orpc/server';
-import type { Failure, Update } from '../contract.ts';
+import { type Failure, serializer, type Update } from '../contract.ts';
 import { invalid } from '../errors.ts';
 import { statusOf } from './failures.ts';
-import { serializer } from './source.ts';
 
 export interface Format {
   reply(value: unknown): unknown;

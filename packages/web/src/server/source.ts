@@ -1,22 +1,17 @@
 /** Authorizes and reads the source of one stream, for a session or for a request of its own. */
 
 import { hash } from 'node:crypto';
-import { StandardRPCJsonSerializer } from '@orpc/client/standard';
 import type { Logger } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Item, SERIALIZERS, type StreamRequest } from '../contract.ts';
+import { type Item, type StreamRequest, serializer } from '../contract.ts';
 import { gap, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, type StreamRoute } from '../routes/route.ts';
 import { logFailure, mayRetry } from './failures.ts';
 
 /** The bounds on the delay before a service is tried again, in milliseconds. */
 export const RETRY = { min: 50, max: 2_000 } as const;
-
-export const serializer: StandardRPCJsonSerializer = new StandardRPCJsonSerializer({
-  customJsonSerializers: SERIALIZERS,
-});
 
 export interface Serialized {
   /** The cursor of a view is the digest of its value, so a reconnect does not repeat it. */

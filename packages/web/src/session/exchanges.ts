@@ -2,13 +2,13 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
-import { type Encoded, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
+import { decode, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
 import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
 import { Link } from '../server/link.ts';
 import type { Caller, Revocations } from '../server/revocations.ts';
-import { admitStream, RETRY, serializer } from '../server/source.ts';
+import { admitStream, RETRY } from '../server/source.ts';
 import { Homes } from './homes.ts';
 import type { Admission, Surroundings } from './session.ts';
 import { type Address, type Home, Sessions } from './sessions.ts';
@@ -48,7 +48,10 @@ export class Exchanges {
     const isOwner = frame.owner === undefined || frame.owner === scopedId(user);
     const attached = isOwner ? await home?.attach(user.id, frame, `${this.#homes.id} ${revokedAt}`) : undefined;
     if (home === undefined || attached === undefined) {
-      const first: Message = home === undefined ? { isLost: true, isHomeUnknown: true } : { isLost: true };
+      const first: Message = {
+        isLost: true,
+        ...(home ? !isOwner && { isUserChanged: true } : { isHomeUnknown: true }),
+      };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
     }
     const { accepted, retryAfter, window, unchecked, hasStreams = true } = attached;
@@ -163,7 +166,7 @@ export class Exchanges {
 
 function inputOf({ input }: Operation<string>): unknown {
   try {
-    return (serializer.deserialize(...(JSON.parse(input) as Encoded)) as [unknown])[0];
+    return decode(JSON.parse(input))[0];
   } catch {
     throw invalid('The input is malformed.');
   }

@@ -5,9 +5,9 @@
  * A route with the verb `stream` cannot resume, so it has a connection to itself.
  */
 
-import { type Failure, HEARTBEAT, type Update } from '../../contract.ts';
+import { decode, type Failure, HEARTBEAT, type Update } from '../../contract.ts';
 import type { Reader } from '../reader.ts';
-import { backoff, bodyOf, decode, lost, type Result, UNAUTHENTICATED } from '../transport.ts';
+import { backoff, bodyOf, lost, type Result, UNAUTHENTICATED } from '../transport.ts';
 
 /** How long changes to the set of streams are gathered, in milliseconds. */
 const GATHER = 10;

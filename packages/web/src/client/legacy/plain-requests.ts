@@ -3,20 +3,12 @@
  * any `fetch`, even the global one, may add the credentials of that context. A stream opens at its first read.
  */
 
+import { decode, serializer } from '../../contract.ts';
 import type { ClientOptions, FollowOptions } from '../options.ts';
 import type { PendingCall } from '../pending-call.ts';
 import { Reader, type Source } from '../reader.ts';
 import { contexts, type RunInContext } from '../scopes.ts';
-import {
-  backoff,
-  decode,
-  lost,
-  type RequestFailure,
-  type Result,
-  serializer,
-  Transport,
-  UNAUTHENTICATED,
-} from '../transport.ts';
+import { backoff, lost, type RequestFailure, type Result, Transport, UNAUTHENTICATED } from '../transport.ts';
 import { identityOf } from '../users.ts';
 import { Connection } from './connection.ts';
 
