@@ -213,10 +213,11 @@ export class Activation implements Sender, Receiver<CallContext> {
 
   /** Answers a call and runs `sends` once everything so far is saved. */
   output(work: Work, answer: Answer, sends: Output['sends'] = NONE): void {
+    const { hooks, handlers } = this.type;
+    if (work.kind !== null && hooks.awaitsSave !== undefined && handlers.get(work.kind)?.mode === 'stream')
+      if (hooks.awaitsSave(this.decode(this.contents.savedState), work.kind)) return work.answer(answer);
     this.outputs.add({ work, answer, sends });
-    // A wait for a run shares the save of the running handler. Confirming the epoch for it would delay that save.
-    const isRunBusy = this.namespace === 'workflow' && this.state.writer !== undefined;
-    if (!isRunBusy || this.type.handlers.get(work.kind ?? '')?.mode !== 'stream') this.surroundings.onOutput(this);
+    this.surroundings.onOutput(this);
   }
 
   /** Writes the record, and then calls `then`. */

@@ -33,6 +33,8 @@ export interface EntityHooks<S> {
   passivated?(state: S, reason: PassivationReason, ctx: BackgroundContext): unknown;
   /** @internal For services on entities: a synchronous handler that runs before a graceful move or stop aborts the background work. */
   releasing?(state: S, ctx: EntityContext<S>, reason: PassivationReason): void;
+  /** @internal Whether a stream yields nothing before a save that is certain to come. Opening it then needs no check of the epoch. */
+  awaitsSave?(saved: S, stream: string): boolean;
   /** @internal Returns the lowest version that can read this state, so that a rollback blocks as few entities as possible. */
   versionOf?(state: S): number;
   /** @internal Returns the label under which `readStates` finds the entity. */
@@ -238,7 +240,9 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
   mustHaveOnly('the hooks of an entity', hooks, [
     'activated',
     'passivated',
-    ...(namespace === 'entity' ? [] : ['releasing', 'versionOf', 'indexOf', 'orderOf', 'requestScope', 'addsWork']),
+    ...(namespace === 'entity'
+      ? []
+      : ['releasing', 'awaitsSave', 'versionOf', 'indexOf', 'orderOf', 'requestScope', 'addsWork']),
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');

@@ -80,6 +80,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
         `${rules?.startsNextRun ? nonce : startedAt}/${(payload as Payload<'event'> | undefined)?.name}`,
       // A message may start a child, without which its parent could not finish.
       addsWork: ({ isNew, isMessage }) => isNew && !isMessage,
+      awaitsSave: (saved, stream) => stream === 'outcome' && !hasOutcome(saved) && saved.pending.some(isInFlight),
       releasing(state, ctx, reason) {
         if (!state.pending.some(isInFlight)) return;
         const run = new Run(definition, state, ctx);
