@@ -118,29 +118,25 @@ export const Consumer = defineActor(import.meta, 'Consumer', {
 
 // Fibonacci with one-way messages, as in Savina and in plain Erlang
 
-interface Call {
-  readonly n: number;
-  readonly parent: Ref<{ result(value: number): void }>;
-}
+type Parent = Ref<{ result(value: number): void }>;
 
 export const OneWayFibonacci = defineActor(import.meta, 'OneWayFibonacci', {
-  init: () => ({ parent: undefined as Call['parent'] | undefined, first: 0 }),
+  init: (parent: Parent) => ({ parent, first: 0 }),
   on: {
-    async compute(state, { n, parent }: Call, ctx): Promise<void> {
+    compute({ parent }, n: number, ctx): void {
       if (n <= 2) {
         parent.tell.result(1);
-        return ctx.stop();
+        return void ctx.stop();
       }
-      state.parent = parent;
-      const self = ctx.self as Call['parent'];
-      (await ctx.spawn(OneWayFibonacci)).tell.compute({ n: n - 1, parent: self });
-      (await ctx.spawn(OneWayFibonacci)).tell.compute({ n: n - 2, parent: self });
+      // Erlang's `spawn` does not wait for the child either.
+      for (const part of [n - 1, n - 2])
+        void ctx.spawn(OneWayFibonacci, ctx.self as Parent).then((child) => child.tell.compute(part));
     },
     result(state, value: number, ctx): void {
       if (state.first === 0) state.first = value;
       else {
-        state.parent?.tell.result(state.first + value);
-        ctx.stop();
+        state.parent.tell.result(state.first + value);
+        void ctx.stop();
       }
     },
   },

@@ -88,7 +88,7 @@ async function boundedBuffer(system: System): Promise<Run> {
 async function oneWayTrees(system: System): Promise<Run> {
   const parent = await system.spawn(Collector, undefined, { node: 'main' });
   return twoTrees(async () => {
-    (await system.spawn(OneWayFibonacci)).tell.compute({ n: FIBONACCI.n, parent });
+    (await system.spawn(OneWayFibonacci, parent)).tell.compute(FIBONACCI.n);
     return (await parent.ask.take())!;
   });
 }

@@ -38,12 +38,15 @@ export const SAVINA: readonly Workload[] = [
     80_000,
     `${BUFFER.producers} producers and ${BUFFER.consumers} consumers share a buffer of ${BUFFER.capacity} items.`,
   ),
-  workload(
-    'fibonacci',
-    'actors/s',
-    6 * FIBONACCI.actors,
-    `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently. In \`troupe\` and \`erlang\`, an actor sends its result one way and stops itself. In \`troupe:ask\` and \`erlang:otp\`, its parent asks for the result. The program of \`troupe\` has changed: up to 0.4, its figure was that of \`troupe:ask\`.`,
-  ),
+  {
+    ...workload(
+      'fibonacci',
+      'actors/s',
+      6 * FIBONACCI.actors,
+      `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently. In \`troupe\` and \`erlang\`, an actor sends its result one way and stops itself. In \`troupe:ask\` and \`erlang:otp\`, its parent asks for the result. The program of \`troupe\` has changed: up to 0.4, its figure was that of \`troupe:ask\`.`,
+    ),
+    warmsAfter: 100 * FIBONACCI.actors,
+  },
   workload(
     'n-queens',
     'solutions/s',
