@@ -87,10 +87,13 @@ export function lacksBatch({ committed, batches }: Slot): boolean {
   return committed !== null && committed !== NULL_DIGEST && !batches.has(committed);
 }
 
-export function missingBatches({ slots, lastExecuted, durable }: PbftState): [number, Slot][] {
+export function missingBatches({ slots, lastExecuted, durable, catchUp, settings }: PbftState): [number, Slot][] {
   const first = Math.max(lastExecuted, durable.stable.sequence) + 1;
+  // Large batches may still be in flight from the primary. Twice its pipeline is enough to gain on the group.
+  const count =
+    (catchUp.batchTicks ?? 0) > settings.retransmitTicks ? 2 * settings.pipelineMax : FETCHED_SLOTS_MAX.value;
   const missing: [number, Slot][] = [];
-  for (let sequence = first; sequence < first + FETCHED_SLOTS_MAX.value; sequence++) {
+  for (let sequence = first; sequence < first + count; sequence++) {
     const slot = slots.get(sequence);
     if (slot !== undefined && lacksBatch(slot)) missing.push([sequence, slot]);
   }
