@@ -15,7 +15,7 @@ export class ChangeHistory<C extends Change> {
   forgotten = 0;
   private readonly countMax: number;
   private readonly bytesMax: number;
-  private kept: C[] = [];
+  private kept: (C | undefined)[] = [];
   /** How many changes at the front of `kept` have been dropped. */
   private gone = 0;
   private bytes = 0;
@@ -80,7 +80,7 @@ export class ChangeHistory<C extends Change> {
 
   private dropOldest(): void {
     const oldest = this.kept[this.gone] as C;
-    this.gone++;
+    this.kept[this.gone++] = undefined;
     this.bytes -= oldest.bytes;
     this.forgotten = oldest.revision;
     this.rememberKey(oldest.key);

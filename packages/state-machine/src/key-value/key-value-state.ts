@@ -117,8 +117,9 @@ export function put(
   else if (old.lease !== null) state.leases.get(old.lease)?.keys.delete(key);
   if (lease !== undefined) state.leases.get(lease)?.keys.add(key);
   state.bytes += bytes - (old?.bytes ?? 0);
-  const entry: StoredEntry = { key, value, revision, lease: lease ?? null, bytes };
-  state.entries.set(key, entry);
+  // Reuse the stored string. The history would otherwise keep one copy of the key for each change.
+  const entry: StoredEntry = { key: old?.key ?? key, value, revision, lease: lease ?? null, bytes };
+  state.entries.set(entry.key, entry);
   state.changes.add(entry);
   return revision;
 }
