@@ -53,9 +53,20 @@ const bursts: Record<string, (stage: Awaited<ReturnType<typeof setUp>>) => Promi
     queues.consume(Reports, work.run, { concurrency: CALLS.length });
   },
   steps: ({ app }) => app.workflows.run(Render, CALLS.length),
-  'actions of sagas, whose timeouts do not include their wait': async ({ system }) => {
+  'actions of sagas, whose timeouts do not include their wait': async ({ system, seen }) => {
     await using sagas = await startSaga(system, { saga: Print, node: 'main', storage: 'memory' });
-    const outcomes = await Promise.all(CALLS.map(() => sagas.run()));
+    // Until the sagas have finished, only the actions move the clock. A busy machine then uses up no timeout.
+    const { clock } = system.kernel.host;
+    const { now } = clock;
+    const startedAt = now();
+    clock.now = () => startedAt + 10 * seen.calls;
+    // Real time must pass too, or no timer would fire on a fast machine.
+    const { run } = work;
+    work.run = () => {
+      run();
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    };
+    const outcomes = await Promise.all(CALLS.map(() => sagas.run())).finally(() => (clock.now = now));
     expect(outcomes.map(({ status }) => status)).toEqual(CALLS.map(() => 'completed'));
   },
 };

@@ -147,6 +147,12 @@ export class CoreDriver<S extends CoreShape> {
     return this.#situation;
   }
 
+  /** Returns the core's name for the timer with this ticket, or undefined if that timer is no longer set. */
+  timerOf(ticket: number): S['Timer'] | undefined {
+    const label = this.#labels.get(ticket);
+    return label === undefined ? undefined : this.#situation.timers.get(label)?.timer;
+  }
+
   /** Delivers the `start` event. `restarted` is true if this node has had an earlier incarnation. */
   start(now: Ticks, restarted: boolean): void {
     this.#step({ kind: 'start', now: this.#advance(now), restarted });

@@ -57,7 +57,7 @@ export class Session {
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();
   readonly #attempts = new Map<number, Pick<Attempt, 'abort' | 'delayedStart'>>();
-  /** The tickets of the attempts whose failure waits for `flushMailbox`. They no longer time out. */
+  /** The tokens of the attempts whose failure waits for `flushMailbox`. They no longer time out. */
   readonly #failing = new Set<number>();
   readonly #replies = new Map<RequestId, (reply: SagaReply) => void>();
   /** The latest unwritten record of each saga. */
@@ -169,10 +169,12 @@ export class Session {
   #setTimer(ticket: number, delay: number, lateAt: number, length = delay): void {
     const { host } = this.#setup;
     const fire = (): void => {
+      // The driver numbers its tickets itself. The core names an attempt's timer by the attempt's token.
+      const token = this.#driver.timerOf(ticket) as number;
       // A timeout does not include the wait for a time slice.
-      const left = Math.min(length, (this.#attempts.get(ticket)?.delayedStart ?? -Infinity) + length - host.now());
+      const left = Math.min(length, (this.#attempts.get(token)?.delayedStart ?? -Infinity) + length - host.now());
       if (left > 0) return this.#setTimer(ticket, left, host.now() + left + LATE_MILLISECONDS, length);
-      if (host.now() > lateAt || this.#failing.has(ticket))
+      if (host.now() > lateAt || this.#failing.has(token))
         return this.#setTimer(ticket, CATCH_UP_MILLISECONDS, Infinity, length);
       this.#timers.delete(ticket);
       this.#driver.timeout(this.now(), ticket);
