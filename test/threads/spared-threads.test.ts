@@ -1,5 +1,7 @@
 /** A thread is terminated only for a call that does not end. */
 import { BroadcastChannel } from 'node:worker_threads';
+import { IS_UNRESPONSIVE } from '@troupe/actors/internal';
+import { start } from 'troupe/cache';
 import { expect, it, onTestFinished } from 'vitest';
 import { count } from './fixtures/held-import.ts';
 import { Looper } from './fixtures/long-loops.ts';
@@ -15,6 +17,22 @@ it.concurrent.each(['whereis', 'spawn', 'room', 'item'] as const)('spares a loop
 it.concurrent('spares a node that runs many slow inits', async () => {
   await using run = await running(OPTIONS);
   expect(await settled((await run.system.spawn(Looper)).ask.spawnSlow())).toBe(true);
+});
+
+it('lets a node answer the watchdog while it awaits a hit in the near cache', async () => {
+  await using run = await running({ defaults: '0.4', nodes: 'inline', askTimeout: 60_000 });
+  const { system } = run;
+  await using cache = await start(system, { nodes: ['main'], near: { ttl: Infinity } });
+  await cache.set('key', 1);
+  await cache.get('key');
+  await cache.get('key');
+  system.kernel.stats[IS_UNRESPONSIVE] = 1;
+  for (const call of [() => cache.get('key'), () => cache.getOrLoad('key', () => 2)]) {
+    let hasTurned = false;
+    setImmediate(() => (hasTurned = true));
+    await call();
+    expect(hasTurned, `${call}`).toBe(true);
+  }
 });
 
 it('keeps the thread of a task that is cancelled during its import, and does not run the task', async () => {

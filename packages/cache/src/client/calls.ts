@@ -47,7 +47,10 @@ export class Calls {
     this.mustBeOpen();
     const { timeout = Infinity, signal } = options;
     const call = newCall(timeout, signal);
-    if (timeout === Infinity && signal === undefined) return work(call);
-    return limitStoreCall(this.lifetime, 'TROUPE_DHT_ABANDONED', what, call, work);
+    const isLimited = timeout !== Infinity || signal !== undefined;
+    const result = isLimited ? limitStoreCall(this.lifetime, 'TROUPE_DHT_ABANDONED', what, call, work) : work(call);
+    // A hit in the near cache needs no turn of the event loop.
+    const { owner } = this.lifetime.host;
+    return ('cell' in owner ? owner.cell.kernel : owner.kernel).current.yielding(result);
   }
 }
