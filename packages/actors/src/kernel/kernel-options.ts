@@ -24,12 +24,15 @@ export interface KernelOptions {
    * can run during that time. Code after an `await` counts towards `slowHandler` instead, unless the handler is part of
    * a batch and has not waited for a timer or I/O.
    *
+   * A node warns of each handler once a minute, or sooner if it takes twice as long. Repeats are logged at the level
+   * `debug`. Events and counters include all of them.
+   *
    * @default 100
    */
   readonly slowMessage: Milliseconds;
   /**
    * Logs a warning when an async handler takes longer than this many milliseconds to settle. Its actor handles no other
-   * message during that time, although other actors run.
+   * message during that time, although other actors run. Warnings repeat as for `slowMessage`.
    *
    * @default 1000
    */

@@ -9,11 +9,16 @@ import { type ActorLogger, actorLogger } from './actor-logger.ts';
 import type { KernelEvent } from './events.ts';
 import { listening } from './subscription.ts';
 
+/** How long a warning about a slow handler suppresses similar ones. */
+const SLOW_QUIET: Milliseconds = 60_000;
+
 export class Observers {
   /** Whether events other than `started` and `stopped` go to the main node. A listener would have to receive those too. */
   reportsToMain = false;
   private readonly kernel: Kernel;
   private readonly observers = new Set<(event: KernelEvent) => void>();
+  /** The last warning about each handler of each definition. */
+  private readonly slowWarnings = new Map<string, { at: Milliseconds; milliseconds: Milliseconds }>();
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
@@ -58,11 +63,21 @@ export class Observers {
     const text = measured === 'busy' ? 'a slow message blocked its node' : 'a slow handler blocked its actor';
     // A protocol's member waits for its store in this hook, which is not the user's code.
     const isOpening = cell.type.core !== undefined && handler === 'hooks.started';
-    host.log[isOpening ? 'debug' : 'warn'](
+    const isQuiet = isOpening || this.repeatsWarning(`${cell.type.key} ${handler} ${measured}`, milliseconds);
+    host.log[isQuiet ? 'debug' : 'warn'](
       { actor: cell.toString(), ...fields, milliseconds: Math.round(milliseconds) },
       text,
     );
     this.tell({ type: 'slow', actor: cell.ref, ...fields });
+  }
+
+  /** On a busy machine every handler is slow, again and again. A new warning must be later or much worse than the last. */
+  private repeatsWarning(key: string, milliseconds: Milliseconds): boolean {
+    const at = this.kernel.host.clock.now();
+    const last = this.slowWarnings.get(key);
+    if (last !== undefined && at - last.at < SLOW_QUIET && milliseconds < 2 * last.milliseconds) return true;
+    this.slowWarnings.set(key, { at, milliseconds });
+    return false;
   }
 
   /** Returns a logger that adds the actor's name to each record. */
