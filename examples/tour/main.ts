@@ -4,23 +4,18 @@
  */
 import { availableParallelism, constants } from 'node:os';
 import '../textbook/outlive-reader.ts';
-import { dht } from './dht.ts';
-import { messages } from './messages.ts';
 import { runParts } from './part.ts';
-import { pbft } from './pbft.ts';
-import { raft } from './raft.ts';
-import { snapshots } from './snapshots.ts';
-import { supervision } from './supervision.ts';
 
 if (process.argv.length > 2) await import('../index-words/main.ts');
 else {
   // Unlike the default action of a signal, `process.exit` runs the listener that removes Raft's files.
-  for (const signal of ['SIGINT', 'SIGTERM'] as const)
+  for (const signal of ['SIGHUP', 'SIGINT', 'SIGTERM'] as const)
     process.on(signal, () => {
       console.error(`\nInterrupted by ${signal}.`);
       process.exit(128 + constants.signals[signal]);
     });
   console.log(`A tour of Troupe in six parts (CPU cores: ${availableParallelism()})\n`);
-  const parts = [messages, supervision, raft, pbft, snapshots, dht];
-  process.exitCode = await runParts(parts, (text) => process.stdout.write(text));
+  // The indexer and `--help` do not wait for the protocols to load.
+  const { PARTS } = await import('./all-parts.ts');
+  process.exitCode = await runParts(PARTS, (text) => process.stdout.write(text));
 }

@@ -46,8 +46,10 @@ export const raft: Part = {
       now: () => performance.now(),
     });
     assert.equal(verdict, 'ok');
+    // A history in which every call failed is linearizable too.
+    assert.ok(clients.acknowledged > 0, 'No write was acknowledged.');
     return {
-      rate: `${rate} durable writes/s from ${CLIENTS} clients`,
+      rate: `${rate} writes/s to files from ${CLIENTS} clients`,
       fault: `the leader ${leader} was killed; writes paused for ${format(pause)} ms`,
       check: `the history of ${format(clients.acknowledged)} writes and their reads is linearizable`,
     };

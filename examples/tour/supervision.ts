@@ -1,5 +1,6 @@
 /** Actors index this repository's packages while a thread is killed. */
 import assert from 'node:assert/strict';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { buildIndex } from '../index-words/indexing.ts';
@@ -7,11 +8,14 @@ import { type Options, readOptions } from '../index-words/options.ts';
 import { differences, plainCount } from '../index-words/plain-count.ts';
 import { format, type Part, perSecond, SYSTEM } from './part.ts';
 
+/** More threads would spend longer starting than indexing this small folder. */
+const NODES = Math.min(Math.max(2, availableParallelism()), 8);
+
 export const supervision: Part = {
   title: 'Supervision',
   example: 'index-words',
   async run() {
-    const options = readOptions([join(import.meta.dirname, '../../packages')]) as Options;
+    const options = readOptions([join(import.meta.dirname, '../../packages'), `--nodes=${NODES}`]) as Options;
     const signal = AbortSignal.timeout(120_000);
     await using system = await createSystem({ ...SYSTEM, nodes: options.nodes });
     const since = Date.now();
