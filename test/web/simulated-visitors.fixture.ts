@@ -57,7 +57,22 @@ async function changeToken(world: World, connect: Connect): Promise<void> {
   let user = '';
   const client = connect(() => ({ authorization: user }));
   await inSteps(world, () => postAs(world, client, (user = world.pick('user', NAMES))));
+  await retryAfterSignIn(world, connect);
   await readAuthors(world, connect);
+}
+
+/** A call's first request fails, and its retry carries another user's cookie. */
+async function retryAfterSignIn(world: World, connect: Connect): Promise<void> {
+  let [user, next] = ['cat', 'cat'];
+  const client = connect({}, () => {
+    if (user === next) return user;
+    user = next;
+    throw new TypeError('The browser is offline.');
+  });
+  await postAs(world, client, 'cat');
+  await world.sleep(1_000);
+  next = 'dan';
+  await postAs(world, client, 'cat');
 }
 
 /** The client cannot see a cookie change, so users take turns. The follow keeps the session and its socket open. */
