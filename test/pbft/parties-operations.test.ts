@@ -1,10 +1,10 @@
 /** The procedures of the guide, and a slow link, in simulated processes. */
 import { deriveKeys, describeBackup, openAnyBackup } from '@troupe/pbft/internal';
+import { slowRelay } from '@troupe/simulations/internal';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
-import { slowRelay } from '../../packages/simulations/src/slow-relay.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { get, put, Shared, Untuned } from './fixtures/parties.ts';
 
@@ -33,19 +33,19 @@ const run = (scenario: (world: World) => Promise<void>, processes = replicas([..
   });
 const write = (world: World, name: string, value: unknown) =>
   world.call(name, (handle) => handle.propose(put('key', value), { timeout: 30_000 }));
-const code = (ending: string) => ({ code: `TROUPE_${ending}` });
+const code = (code: string) => ({ code });
 
 it('a quorum of parties seals a group, and their backups agree although a lease is open', () =>
   run(async (world) => {
     const seal = (name: string) => world.call(name, (handle) => handle.seal({ timeout: 2_000 }));
     await world.call('a', (handle) => new pbft.KeyValueStore(handle).grantLease(600_000));
-    await expect(seal('web')).rejects.toMatchObject(code('OPTION_INVALID'));
-    for (const name of 'bc') await expect(seal(name)).rejects.toMatchObject(code('PBFT_OUTCOME_UNKNOWN'));
+    await expect(seal('web')).rejects.toMatchObject(code('TROUPE_OPTION_INVALID'));
+    for (const name of 'bc') await expect(seal(name)).rejects.toMatchObject(code('TROUPE_PBFT_OUTCOME_UNKNOWN'));
     await write(world, 'a', 'last');
     await seal('d');
     const points = new Set<string>();
     for (const name of 'bcd') {
-      await expect(write(world, 'a', 'late')).rejects.toMatchObject(code('PBFT_SEALED'));
+      await expect(write(world, 'a', 'late')).rejects.toMatchObject(code('TROUPE_PBFT_SEALED'));
       await world.sleep(1_500);
       const { state, index, time } = await world.call(name, async (handle) => {
         await handle.backup('/backup');
@@ -58,7 +58,7 @@ it('a quorum of parties seals a group, and their backups agree although a lease 
     // The votes are now in a checkpoint.
     for (const name of names) world.kill(name, { powerLoss: true });
     for (const name of names) await world.start(name);
-    await expect(write(world, 'web', 'late')).rejects.toMatchObject(code('PBFT_SEALED'));
+    await expect(write(world, 'web', 'late')).rejects.toMatchObject(code('TROUPE_PBFT_SEALED'));
     expect(await world.call('web', (handle) => get(handle, 'key'))).toBe('last');
   }));
 
@@ -104,7 +104,7 @@ it('a revoked client is told so, and works again when it is listed again', () =>
     };
     await restartWith([]);
     await expect(write(world, 'web', 1)).rejects.toMatchObject({
-      ...code('PBFT_KEYS_FOREIGN'),
+      ...code('TROUPE_PBFT_KEYS_FOREIGN'),
       message: expect.stringContaining('revoked'),
     });
     await restartWith(roster.clients);

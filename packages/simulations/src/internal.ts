@@ -1,0 +1,3 @@
+/** Exports for tests. They may change in any release. */
+
+export { slowRelay } from './slow-relay.ts';
