@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { createGateway } from 'troupe/web';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { z } from 'zod';
 import { until } from '../until.ts';
@@ -180,47 +180,46 @@ it('retries a call whose headers can be used only once', async () => {
   expect([await ask.post('x'), await ask.post('y')]).toEqual([1, 2]);
 });
 
-/** Serves the API behind a guard that takes the token from this header, and rejects the workspace 'closed'. */
-const serveWith = (header: string, status = 401) =>
+/** Serves the API behind a guard that takes the token from this header, and rejects an expired pass. */
+const serveWith = (header: string) =>
   serve({}, (gateway) => (request, response) => {
     request.headers.authorization = (request.headers[header] as string) ?? 'ann';
-    if (request.headers['x-workspace'] === 'closed') response.writeHead(status).end();
+    if (request.headers['x-pass'] === 'expired') response.writeHead(401).end();
     else gateway.handle(request, response);
   });
 
-it.each([
-  ['authorization', false],
-  ['authorization', true],
-  ['x-api-key', false],
-  ['x-api-key', true],
-])(
-  'does not give the next user a call whose %s was never accepted; after a call of theirs: %s',
-  async (header, isBack) => {
+function warnings() {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  return () => warn.mock.calls.join();
+}
+
+it.each(['authorization', 'x-api-key'])(
+  'retries with an %s that was refreshed in the background, and warns',
+  async (header) => {
+    const logged = warnings();
     const { clientOf } = await serveWith(header);
-    let token = 'bob';
+    let token = 'ann 1';
     const { ask } = clientOf('', { headers: () => ({ [header]: token }) }).room('a');
-    if (isBack) await ask.echo('');
-    token = 'ann 1';
-    const draft = ask.post('draft').catch(({ code }) => code);
-    token = 'bob';
-    expect(await Promise.all([draft, ask.post('own')])).toEqual(['TROUPE_WEB_UNAUTHENTICATED', 1]);
+    const draft = ask.post('draft');
+    token = 'ann';
+    expect(await Promise.all([draft, ask.post('next')])).toEqual([1, 2]);
+    expect(logged()).toContain("may be another user's");
   },
 );
 
-it.each([
-  [{ authorization: 'ann' }, 401, 'TROUPE_WEB_UNAUTHENTICATED'],
-  [{ authorization: 'ann' }, 403, 'TROUPE_WEB_FORBIDDEN'],
-  [{}, 401, 'TROUPE_WEB_UNAUTHENTICATED'],
-])('does not move a rejected call to the current workspace: %j, %i', async (tokens, status, outcome) => {
-  const { clientOf, signal } = await serveWith('authorization', status);
-  let workspace = 'open';
-  const { ask, follow } = clientOf('', { headers: () => ({ ...tokens, 'x-workspace': workspace }) }).room('a');
-  const counts = follow.count(undefined, { signal });
-  await counts.next();
-  workspace = 'closed';
-  const draft = ask.post('draft').catch(({ code }) => code);
-  workspace = 'open';
-  expect(await Promise.all([draft, ask.post('own'), take(counts, 1)])).toEqual([outcome, 1, [1]]);
+it('warns when a rejected call takes the current value of another header', async () => {
+  const logged = warnings();
+  const { clientOf } = await serveWith('authorization');
+  let pass = 'valid';
+  const { ask } = clientOf('', { headers: () => ({ authorization: 'ann', 'x-pass': pass }) }).room('a');
+  await ask.echo('');
+  expect(logged()).toBe('');
+  pass = 'expired';
+  const draft = ask.post('draft');
+  pass = 'valid';
+  expect(await Promise.all([draft, ask.post('next')])).toEqual([1, 2]);
+  expect(logged()).toContain("may be another user's");
 });
 
 it.each(['authorization', 'x-token'])(

@@ -255,8 +255,7 @@ export class Session {
     for (const entry of affected()) {
       entry.user ??= this.#users.ownerOf(entry.headers as Headers);
       const [headers, ...fallbacks] = attemptsFor(entry.headers as Headers);
-      if (headers === undefined) this.operations.end(entry, USER_UNKNOWN);
-      else Object.assign(entry, { headers, fallbacks: isRenewed ? fallbacks : undefined, isTried: true });
+      Object.assign(entry, { headers, fallbacks: isRenewed ? fallbacks : undefined, isTried: true });
     }
     return current;
   }
@@ -266,6 +265,7 @@ export class Session {
     const calls = this.operations.unacceptedCalls;
     for (const entry of calls) {
       const own = (entry.headers ??= current);
+      this.#users.warnIfUnverified(own);
       const isRepeat = entry.isTried && !entry.fallbacks && (entry.mayBeAccepted || entry.task.isRepeat);
       if (isRepeat && entry.user && entry.user === this.#users.recall(own)) entry.headers = replacing(own, current);
     }
@@ -502,12 +502,6 @@ const USER_CHANGED: RequestFailure = {
   code: 'TROUPE_WEB_USER_CHANGED',
   kind: 'outcome-unknown',
   message: "Another user signed in before the call was answered. Repeat it with the first user's credentials.",
-};
-
-const USER_UNKNOWN: RequestFailure = {
-  code: UNAUTHENTICATED,
-  kind: 'failed',
-  message: "The call's credentials were rejected, and the current ones may be another user's. Repeat it as its user.",
 };
 
 const hasHeaders = (entry: Entry, headers: Headers): boolean =>

@@ -1,6 +1,9 @@
 /**
  * Keeps a call with the user who made it. It is sent with the headers that it was made with. It takes other credentials
- * only if the gateway can compare their user with its own, or if the application has returned them as their renewal.
+ * if the gateway can compare their user with its own, or if the application has returned them as their renewal.
+ *
+ * Programs may also refresh credentials in the background, which can look like a change of user. So the last attempt of
+ * a rejected call has the current headers, and the client logs that hazard.
  */
 
 import type { Transport } from './transport.ts';
@@ -10,6 +13,9 @@ const TRACING = /(trace(parent|state|-?id|-context)?|baggage|request-id|correlat
 const TOKENS = ['authorization', 'cookie'];
 /** The sets of headers and of tokens that are remembered. The oldest is forgotten first. */
 const KNOWN_MAX = 1_000;
+
+const UNVERIFIED =
+  "A rejected call is retried with headers that changed without isRejected, and may be another user's. Renew tokens when the headers function gets isRejected, and create a new client when the user or the account changes.";
 
 const identities = new WeakMap<Headers, string>();
 
@@ -42,7 +48,7 @@ export interface Renewal {
   readonly current: Headers;
   /** Whether the application was asked to renew. It is not if it had already replaced the rejected tokens. */
   readonly isRenewed: boolean;
-  /** Returns the headers for a call's next attempts, or none if they could be another user's. */
+  /** Returns the headers for a call's next attempts. */
   attemptsFor(own: Headers): Headers[];
 }
 
@@ -55,6 +61,12 @@ interface Known {
 export class Users {
   /** Credentials that were never accepted share their record with their renewal. */
   readonly #known = new Map<string, Known>();
+
+  readonly #unverified = new WeakSet<Headers>();
+
+  warnIfUnverified(headers: Headers): void {
+    if (this.#unverified.delete(headers)) console.warn(`Troupe: ${UNVERIFIED}`);
+  }
 
   remember(headers: Headers, user: string): void {
     for (const key of [identityOf(headers), credentialsOf(headers)]) this.#recordOf(key).user = user;
@@ -82,11 +94,16 @@ export class Users {
     if (changed.length > 0) record.renewed = changed;
     const attemptsFor = (own: Headers): Headers[] => {
       const known = this.#known.get(credentialsOf(replacing(own, before, nonces)));
-      if (known !== record && this.ownerOf(own) === undefined) return [];
       // New tokens are tried alone first, because the user may have selected another account during the renewal.
       const tokens = replacing(own, current);
       const all = replacing(tokens, current, [...changed, ...(known?.renewed ?? [])]);
-      return areSame(tokens, all) ? [all] : [tokens, all];
+      const attempts = areSame(tokens, all) ? [tokens] : [tokens, all];
+      if (known !== record && this.ownerOf(own) === undefined)
+        for (const each of attempts) if (!areSame(each, own)) this.#unverified.add(each);
+      if (areSame(all, current)) return attempts;
+      const last = new Headers(current);
+      this.#unverified.add(last);
+      return [...attempts, last];
     };
     return { current, isRenewed, attemptsFor };
   }
