@@ -1,7 +1,7 @@
 /** The procedures of the guide, and a slow link, in simulated processes. */
 import { deriveKeys, describeBackup, openAnyBackup } from '@troupe/pbft/internal';
 import { slowRelay } from '@troupe/simulations/internal';
-import { createSystem } from 'troupe';
+import { createSystem, type System } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
@@ -13,11 +13,15 @@ const keys = deriveKeys({ nodes: names, clients: ['web'] }, 'test');
 const entries = keys.replicas.map((each) => ({ ...each, address: `${each.name}:7400` }));
 const roster = pbft.createRoster([...entries, ...keys.clients]);
 
+/** The latest system of each simulated process. */
+const systems = new Map<string, System>();
+
 const main =
   (changes = {}, prepare = (): void => {}) =>
   async ({ name }: { name: string }) => {
     prepare();
     const system = await createSystem({ defaults: '0.4' });
+    systems.set(name, system);
     const key = keys.privateKeys.find((each) => each.name === name) as pbft.NamedKeys;
     const options = { machine: Shared, roster, key, ...changes };
     if (name !== 'web') return await pbft.start(system, { ...options, storage: { directory: '/data', create: true } });
@@ -54,6 +58,10 @@ it('a quorum of parties seals a group, and their backups agree although a lease 
       points.add(`${state} ${index} ${time}`);
     }
     expect(points.size).toBe(1);
+    const health = await world.call('b', () => (systems.get('b') as System).health());
+    expect(health.parts).toContainEqual(
+      expect.objectContaining({ state: 'degraded', reason: expect.stringContaining('is sealed') }),
+    );
 
     // The votes are now in a checkpoint.
     for (const name of names) world.kill(name, { powerLoss: true });

@@ -5,7 +5,6 @@ import { decode } from './frames.ts';
 import { pack, unpackArray } from './message-pack.ts';
 import { isCount, isUnordered, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
 import { isPrintable, type PbftSettings } from './options.ts';
-import { isParty } from './sealing.ts';
 
 /** A well-formed request from a known client. Parsing does not authenticate it. */
 export interface ClientRequest {
@@ -63,7 +62,6 @@ export function parseRequest(
     (settings.authentication === 'mac'
       ? tags.length === replicas
       : tags.length === 1 || tags.length === 1 + replicas) &&
-    (message.mode !== 'seal' || isParty(settings, client)) &&
     // These strings are encoded again, in checkpoints and digests. Malformed UTF-8 might not survive that unchanged.
     isPrintable(message.instance) &&
     tags.every(isPrintable) &&

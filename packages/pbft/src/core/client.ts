@@ -14,6 +14,7 @@ import { decode, encodeFrame, equalBytes, isAuthentic, serialize } from './frame
 import { isUnordered, type MessageOf, REQUESTS_IN_FLIGHT_MAX, type RequestMode } from './messages.ts';
 import { assertName, type GroupOptions, type GroupSettings, groupSettings, positiveInteger } from './options.ts';
 import { sendingTicks } from './pacing.ts';
+import { SEAL_EPOCH } from './sealing.ts';
 import { SESSION_VERSION } from './sessions.ts';
 
 /** The options of a `PbftClient`. */
@@ -44,6 +45,8 @@ interface Call {
   readonly operation: Uint8Array;
   /** True for a query that is being repeated because its session expired. */
   readonly isRepeated?: boolean;
+  /** True for a query that needs a session in `SEAL_EPOCH` or later. */
+  readonly isSealVote?: boolean;
   done: ((outcome: PbftOutcome) => void) | undefined;
 }
 
@@ -88,6 +91,8 @@ export class PbftClient {
   /** Calls that wait for the session or for room in the window, by id. */
   #queue = new Map<number, Call>();
   #epoch = 0;
+  /** The latest epoch below `SEAL_EPOCH`. A vote must not carry over to a group that is created again. */
+  #ordinaryEpoch = 0;
   #timestamp = 0;
   #isOpen = false;
   #calls = 0;
@@ -133,9 +138,9 @@ export class PbftClient {
     return this.#enqueue(now, this.#call('write', operation, done));
   }
 
-  /** @internal Orders this party's vote to seal the group. */
-  seal(now: Ticks, operation: Uint8Array, done: (outcome: PbftOutcome) => void): number {
-    return this.#enqueue(now, this.#call('seal', operation, done));
+  /** @internal Orders this party's vote to seal the group, and then a query. */
+  seal(now: Ticks, query: Uint8Array, done: (outcome: PbftOutcome) => void): number {
+    return this.#enqueue(now, { ...this.#call('query', query, done), isSealVote: true });
   }
 
   /**
@@ -286,6 +291,7 @@ export class PbftClient {
   #reset(epoch: number): void {
     this.#ordered.clear();
     this.#epoch = epoch;
+    if (epoch < SEAL_EPOCH) this.#ordinaryEpoch = epoch;
     this.#timestamp = 0;
     this.#isOpen = false;
   }
@@ -321,7 +327,7 @@ export class PbftClient {
   #onSessionLost(now: Ticks, sent: Sent, replica: string): void {
     sent.lostAt ??= new Set();
     if (sent.lostAt.add(replica).size >= this.#settings.quorum)
-      this.#expire(now, this.#epoch + 1, { kind: 'session-expired', isGroupReplaced: true });
+      this.#expire(now, this.#ordinaryEpoch + 1, { kind: 'session-expired', isGroupReplaced: true });
   }
 
   #orderRead(now: Ticks, digest: string, call: Call): void {
@@ -359,6 +365,10 @@ export class PbftClient {
   #sendQueued(now: Ticks): void {
     const deadline = now + this.#retransmitTicks;
     for (const call of this.#queue.values()) {
+      if (call.isSealVote && this.#epoch < SEAL_EPOCH) {
+        if (this.#ordered.size > 0) return;
+        this.#reset(SEAL_EPOCH);
+      }
       if (this.#timestamp === 0) {
         // A session starts with a request of its own, which is safe to repeat if the epoch turns out to be too old.
         const open: Call = { id: 0, mode: 'open', operation: Uint8Array.of(SESSION_VERSION), done: undefined };

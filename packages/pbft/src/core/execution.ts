@@ -4,7 +4,7 @@ import type { Batch, ClientRequest } from './batch.ts';
 import { NULL_DIGEST } from './messages.ts';
 import type { Replica } from './replica.ts';
 import { answerPending } from './requests.ts';
-import { missingSealVotes } from './sealing.ts';
+import { missingSealVotes, SEAL_EPOCH } from './sealing.ts';
 import { cachedReply, markExecuted } from './sessions.ts';
 import type { PbftOperation, PbftResult } from './shape.ts';
 import { isResuming, isSaveDue, needsState, type PbftState } from './state.ts';
@@ -50,16 +50,16 @@ function executeBatches(replica: Replica): void {
   const operations: PbftOperation[] = [];
   const executed: ClientRequest[] = [];
   const ordered: string[] = [];
-  let missingVotes = missingSealVotes(state);
+  let isSealed = missingSealVotes(state) === 0;
   for (let batch = nextCommitted(state); batch !== undefined; batch = nextCommitted(state)) {
-    if (missingVotes > 0) state.time = Math.max(state.time, batch.time);
+    if (!isSealed) state.time = Math.max(state.time, batch.time);
     for (const request of batch.requests) {
       ordered.push(request.digest);
       if (!rules.executes(state.sessions, request)) continue;
       markExecuted(state.sessions, request, settings.sessionsMax, rules.checkpointsResult(request.message.mode));
       if (replica.durable.isActive) state.failedViews = 0;
-      if (request.message.mode === 'seal') missingVotes = missingSealVotes(state);
-      const operation = operationOf(state, request, missingVotes);
+      if (request.message.epoch >= SEAL_EPOCH) isSealed = missingSealVotes(state) === 0;
+      const operation = operationOf(state, request, isSealed);
       if (operation === undefined) continue;
       operations.push(operation);
       executed.push(request);
@@ -74,13 +74,13 @@ function executeBatches(replica: Replica): void {
 }
 
 /** Returns undefined for a request that does not need the machine. */
-function operationOf(state: PbftState, request: ClientRequest, missingVotes: number): PbftOperation | undefined {
+function operationOf(state: PbftState, request: ClientRequest, isSealed: boolean): PbftOperation | undefined {
   const { mode, operation: data } = request.message;
   if (mode === 'open' || mode === 'close') return void cacheResult(state, request, NO_RESULT);
   // A query runs only while its client waits here. Otherwise one that ends its thread would do so in every replay of the log.
   if (mode === 'query' && (state.pending.get(request.digest)?.waiter ?? null) === null) return undefined;
-  if (mode === 'seal' || (mode === 'write' && missingVotes === 0))
-    return { index: state.index, time: state.time as Ticks, isQuery: true, data, missingSealVotes: missingVotes };
+  if (mode === 'write' && isSealed)
+    return { index: state.index, time: state.time as Ticks, isQuery: true, data, isSealed };
   if (mode === 'write') state.index++;
   return { index: state.index, time: state.time as Ticks, isQuery: mode === 'query', client: request.client, data };
 }

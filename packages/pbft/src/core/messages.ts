@@ -7,8 +7,8 @@ export const REQUESTS_IN_FLIGHT_MAX = 64;
 /** The digest of the null request, which fills a gap in the sequence after a view change. */
 export const NULL_DIGEST = '';
 
-/** `open` and `close` start and end a session, `query` is an ordered read, `read` uses the read-only path, and `seal` is a party's vote to end all writes. */
-export type RequestMode = 'open' | 'close' | 'write' | 'query' | 'read' | 'peek' | 'seal';
+/** `open` and `close` start and end a session, `query` is an ordered read, and `read` uses the read-only path. */
+export type RequestMode = 'open' | 'close' | 'write' | 'query' | 'read' | 'peek';
 
 /** Whether a request is answered without being ordered. */
 export const isUnordered = (mode: RequestMode): boolean => mode === 'read' || mode === 'peek';
@@ -30,7 +30,6 @@ const isMode = (value: unknown): value is RequestMode =>
   value === 'read' ||
   value === 'peek' ||
   value === 'query' ||
-  value === 'seal' ||
   value === 'open' ||
   value === 'close';
 const isSetEntry = (value: unknown): value is SetEntry =>

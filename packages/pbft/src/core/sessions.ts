@@ -42,8 +42,6 @@ export interface ClientSessions {
    * answer queries. All earlier results therefore stay out of checkpoints, whether a replica restored or computed them.
    */
   isUpgraded: boolean;
-  /** Whether this party has voted to seal the group. */
-  wantsSeal?: true;
 }
 
 /** @internal */
@@ -87,7 +85,6 @@ export function markExecuted(
   const client = table.get(request.client) ?? { nextEpoch: 0, sessions: new Map<string, Session>(), isUpgraded: false };
   table.set(request.client, client);
   if (mode === 'open' && operation[0] === SESSION_VERSION) client.isUpgraded = true;
-  if (mode === 'seal') client.wantsSeal = true;
   const session = client.sessions.get(request.session) ?? { epoch, next: 0, replies: [], isClosed: false };
   client.sessions.delete(request.session);
   client.sessions.set(request.session, session);
@@ -114,7 +111,7 @@ function removeSessions(client: ClientSessions, limit: number): void {
   }
 }
 
-/** Checkpoints of version 1 lack the optional elements of both kinds of row. */
+/** Checkpoints of version 1 lack the last element of both kinds of row. */
 type SessionRow = [
   name: string,
   epoch: number,
@@ -122,18 +119,12 @@ type SessionRow = [
   replies: [string, Uint8Array | null][],
   isClosed?: boolean,
 ];
-export type SessionRows = [
-  client: string,
-  nextEpoch: number,
-  sessions: SessionRow[],
-  isUpgraded?: boolean,
-  wantsSeal?: true,
-][];
+export type SessionRows = [client: string, nextEpoch: number, sessions: SessionRow[], isUpgraded?: boolean][];
 
 /** Converts the table to arrays for a checkpoint. Equal execution histories give equal rows. */
 export function rowsOf(table: SessionTable): SessionRows {
   // The flags are missing from the state in a system snapshot of release 0.1.0.
-  return [...table].map(([client, { nextEpoch, sessions, isUpgraded = false, wantsSeal }]) => [
+  return [...table].map(([client, { nextEpoch, sessions, isUpgraded = false }]) => [
     client,
     nextEpoch,
     [...sessions].map(([name, { epoch, next, replies, isClosed = false }]) => [
@@ -144,14 +135,12 @@ export function rowsOf(table: SessionTable): SessionRows {
       isClosed,
     ]),
     isUpgraded,
-    // Without a vote, the row equals that of a replica of release 0.4.
-    ...((wantsSeal ? [true] : []) as [true?]),
   ]);
 }
 
 export function tableOf(rows: SessionRows): SessionTable {
   return new Map(
-    rows.map(([client, nextEpoch, sessionRows, isUpgraded = false, wantsSeal]) => {
+    rows.map(([client, nextEpoch, sessionRows, isUpgraded = false]) => {
       const sessions = new Map<string, Session>();
       for (const [name, epoch, next, replyRows, isClosed = false] of sessionRows) {
         // Results are copied so that they do not keep the whole checkpoint in memory.
@@ -162,7 +151,7 @@ export function tableOf(rows: SessionRows): SessionTable {
         }));
         sessions.set(name, { epoch, next, replies, isClosed });
       }
-      return [client, { nextEpoch, sessions, isUpgraded, ...(wantsSeal && { wantsSeal }) }];
+      return [client, { nextEpoch, sessions, isUpgraded }];
     }),
   );
 }

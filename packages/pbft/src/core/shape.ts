@@ -97,8 +97,8 @@ export interface PbftOperation {
   readonly isQuery: boolean;
   /** The authenticated client that sent the request. */
   readonly client?: string;
-  /** @internal Present for a vote to seal the group, and for a write after the seal. The machine only reports it. */
-  readonly missingSealVotes?: number;
+  /** @internal Present for a write after the seal, which the machine must reject. */
+  readonly isSealed?: true;
   readonly data: Uint8Array;
 }
 

@@ -1,5 +1,5 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
+import type { NodeId } from '@troupe/protocol';
 import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
 import { askCheck, GroupChecks } from '@troupe/replication/internal';
@@ -33,6 +33,8 @@ import { isEvent, proofsIn, statusIn } from './reports.ts';
 
 const FOLLOW_MILLISECONDS = 50;
 const SEAL_POLL_MILLISECONDS = 500;
+/** A query that has no effect, and does not reach the user's machine. */
+const EMPTY_QUERY = { [COPY]: { kind: 'copy-end', id: '' } };
 const CONSISTENCIES = ['linearizable', 'stale', 'read-index', 'lease'] as const;
 
 /** The options of `handle.read`. */
@@ -260,24 +262,34 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     const client = keys.privateKeys[0]?.name as string;
     if (!isParty(group, client)) throw optionInvalid('key', 'that of a replica in a roster, to seal a group', client);
     const deadline = host.now() + (options.timeout ?? TIMEOUT_DEFAULT);
-    // Earlier releases cannot order a vote, and report no count.
-    const canVote = (status: PbftStatus | Error) => !(status instanceof Error) && status.missingSealVotes !== undefined;
-    while ([...(await this.status()).values()].filter(canVote).length < group.quorum) {
+    /** Returns the replicas' counts of missing votes, lowest first. Earlier releases report none, and ignore a seal. */
+    const counts = async (): Promise<number[]> =>
+      [...(await this.status()).values()]
+        .flatMap((status) => (status instanceof Error ? [] : (status.missingSealVotes ?? [])))
+        .sort((a, b) => a - b);
+    /** Waits between two polls. Returns false after the deadline. */
+    const pause = async (): Promise<boolean> => {
       if (options.signal?.aborted) throw CLIENT_ERRORS.cancelled(options.signal);
       if (lifetime.isClosed) throw CLIENT_ERRORS.closed();
-      const message = `Cannot seal '${name}': ${group.quorum} replicas must answer, and run release 0.5 or later. Check handle.status().`;
-      if (host.now() >= deadline) throw serviceError('TROUPE_PBFT_UNAVAILABLE', message);
+      if (host.now() >= deadline) return false;
       await host.sleep(SEAL_POLL_MILLISECONDS);
+      return true;
+    };
+    while ((await counts()).length < group.quorum) {
+      const message = `Cannot seal '${name}': ${group.quorum} replicas must answer, and run release 0.5 or later. Check handle.status().`;
+      if (!(await pause())) throw serviceError('TROUPE_PBFT_UNAVAILABLE', message);
     }
-    let missingVotes: unknown = group.quorum;
+    let missingVotes = group.quorum;
     let cause: unknown;
     try {
-      for (let timeout = deadline - host.now(); timeout > 0; timeout = deadline - host.now()) {
-        missingVotes = await this.#sealVotes.call(null, { ...options, timeout }, checkCommandOptions);
-        await host.sleep(SEAL_POLL_MILLISECONDS);
-      }
+      const timeout = Math.max(1, deadline - host.now());
+      await this.#sealVotes.call(EMPTY_QUERY, { ...options, timeout }, checkCommandOptions);
+      do {
+        // At least one correct replica has counted this far.
+        missingVotes = (await counts())[group.faults] ?? missingVotes;
+        if (missingVotes === 0) return;
+      } while (await pause());
     } catch (error) {
-      if (isTroupeError(error, 'TROUPE_PBFT_SEALED')) return;
       cause = error;
     }
     const message = `'${name}' is not known to be sealed: it lacks up to ${missingVotes} of ${group.quorum} votes. A vote that was sent stays valid. Call seal again, at every party.`;

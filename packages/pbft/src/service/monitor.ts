@@ -17,6 +17,8 @@ import type { PbftHandle } from './handle.ts';
 
 /** How long one check waits for a replica on an older copy of its store. @units milliseconds */
 const CATCH_UP_TIMEOUT = 1_000;
+/** A sealed group stays ready, because the parties need each other for their backups. */
+const SEALED = 'The group is sealed, and rejects all commands. Restore its backup with the next roster.';
 
 interface Group {
   readonly isClustered: boolean;
@@ -57,7 +59,9 @@ export function monitorGroup(
         ? { ...member, isCatchingUp: true }
         : member,
     );
-    return { isClustered, members, quorum, leader: primary?.self ?? null };
+    const problem =
+      answers.filter(({ missingSealVotes }) => missingSealVotes === 0).length > faults ? SEALED : undefined;
+    return { isClustered, members, quorum, leader: primary?.self ?? null, problem };
   };
   recordOf(lifetime).watchCatchUp(async () => {
     const { members, leader } = await view(CATCH_UP_TIMEOUT);

@@ -84,9 +84,9 @@ export function encodeResults(values: readonly unknown[], run: (value: unknown) 
 /** Checkpoints contain this failure, so its text must not change. */
 const SEALED = ['The group is sealed, so the command was not applied. Attach with the next roster.', false, true];
 
-/** Answers each call with the number of votes that a seal still needs, or with a `Failure` if the group is sealed. */
-export function encodeSealResults(values: readonly unknown[], missingVotes: number): Uint8Array {
-  return tagged(Encoding.Plain, plainToBytes(values.map(() => (missingVotes > 0 ? missingVotes : [...SEALED]))));
+/** Answers each command with the `Failure` of a sealed group. */
+export function encodeSealedResults(commands: readonly unknown[]): Uint8Array {
+  return tagged(Encoding.Plain, plainToBytes(commands.map(() => [...SEALED])));
 }
 
 /** Returns one value or `Failure` per call. The bytes are trusted, because a correct replica has vouched for them. */

@@ -20,7 +20,7 @@ import {
 } from '@troupe/state-machine/internal';
 import type { PbftCommand, PbftOperation, PbftResult } from '../index.ts';
 import { ClientCopies } from './client-copies.ts';
-import { decodeOperation, encodeResults, encodeSealResults } from './operations.ts';
+import { decodeOperation, encodeResults, encodeSealedResults } from './operations.ts';
 import { replicasByClient } from './parties/roster.ts';
 import type { Replica } from './replica.ts';
 
@@ -93,8 +93,8 @@ export function replicaMachine<State, Command, Query>(
     });
 
   const execute = (running: Running<State>, operation: PbftOperation): Uint8Array => {
-    const { index, time, isQuery, client = '', data, missingSealVotes } = operation;
-    if (missingSealVotes !== undefined) return encodeSealResults(decodeOperation(data), missingSealVotes);
+    const { index, time, isQuery, client = '', data, isSealed } = operation;
+    if (isSealed) return encodeSealedResults(decodeOperation(data));
     if (isQuery) return query(running, client, data, { index, time });
     const at = { index: index as LogIndex, time, sender: running.parties.get(client) ?? client };
     running.copies?.dropIdle(at);
