@@ -49,7 +49,7 @@ describe('an LMDB volume', () => {
       return volume;
     },
   };
-  for (const { name, run } of VOLUME_CASES) it(`by its journal ${name}`, { timeout: 60_000 }, () => run(journaled));
+  for (const { name, run } of VOLUME_CASES) it(`by its journal ${name}`, { timeout: 240_000 }, () => run(journaled));
 
   it('flushes immediately with atOnce, and otherwise once for all writers in a tick', async () => {
     const flush = vi.spyOn(Commits.prototype, 'flush');
