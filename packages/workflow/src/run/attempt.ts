@@ -199,7 +199,10 @@ export class Attempt {
     const { index, failures, isHeld } = this.pending;
     const node = this.kernel.use(WorkflowNode);
     const id = `${workflow}/${startedAt}/${generation}/${index}/${failures}/${task.key}`;
-    const report = node.unsavedResult(id) ?? (await (isHeld ? this.callAsSuspect(task, id) : this.call(task)));
+    const unsaved = node.unsavedResult(id);
+    // The host began to stop while this start was being saved. It may have found no step to wait for.
+    if (unsaved === undefined && !isHeld && lastingWorkOf(task).isFinishing) return await this.untilReleased(task);
+    const report = unsaved ?? (await (isHeld ? this.callAsSuspect(task, id) : this.call(task)));
     this.isDone = true;
     await this.calls?.flush();
     // A step may return early when it is aborted. A later attempt must not take that for its result.
