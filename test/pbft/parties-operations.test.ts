@@ -104,7 +104,7 @@ it('a party moves to another address, and the group commits during every restart
     await write(world, 'web', 'done');
   }));
 
-it('a revoked client is told so, and works again when it is listed again', () =>
+it('a revoked client gets an error, and works again when it is listed again', () =>
   run(async (world) => {
     const restartWith = async (clients: pbft.Roster['clients']) => {
       for (const name of names) await world.upgrade(name, main({ roster: { ...roster, clients } }));

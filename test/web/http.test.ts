@@ -115,6 +115,12 @@ it('answers bad requests with their status, and logs none', async () => {
   expect(errors).toEqual([]);
 });
 
+it.each(['ask/room/post', 'subscribe'])('answers an undecodable body for %s with BAD_REQUEST', async (path) => {
+  const { curl } = await serve();
+  const response = await curl(`/rpc/v1/${path}`, '{"json":{},"meta":7}');
+  expect([response.status, await response.json()]).toMatchObject([400, { json: { code: 'BAD_REQUEST' } }]);
+});
+
 it('rejects other origins unless they are allowed', async () => {
   const { curl, url } = await serve();
   const post = (headers: Record<string, string>) => curl('/room/a/post', '"x"', headers);

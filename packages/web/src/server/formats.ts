@@ -3,7 +3,6 @@
 import { StandardRPCSerializer } from '@orpc/client/standard';
 import { ORPCError } from '@orpc/server';
 import { type Failure, serializer, type Update } from '../contract.ts';
-import { invalid } from '../errors.ts';
 import { statusOf } from './failures.ts';
 
 export interface Format {
@@ -29,11 +28,17 @@ export const PLAIN: Format = {
   events: (updates) => (toJson(updates) as Update[]).map(plainEvent).join('') || ':\n\n',
 };
 
+/** The answer to a body that cannot be decoded. Its code is oRPC's, as in every release. */
+export const RPC_MALFORMED: unknown = rpc.serialize(
+  new ORPCError('BAD_REQUEST', { message: 'The input is malformed.' }).toJSON(),
+);
+
+/** Returns undefined if the body cannot be decoded. */
 export function rpcInputOf(body: unknown): unknown {
   try {
     return rpc.deserialize(body) ?? {};
   } catch {
-    throw invalid('The input is malformed.');
+    return undefined;
   }
 }
 

@@ -10,7 +10,7 @@ import { Sockets } from '../session/sockets.ts';
 import { parseJson, readBody } from './body.ts';
 import { Calls } from './calls.ts';
 import { failureOf, isTokenError, logFailure, statusOf } from './failures.ts';
-import { decodeKey, PLAIN, RPC, rpcInputOf } from './formats.ts';
+import { decodeKey, PLAIN, RPC, RPC_MALFORMED, rpcInputOf } from './formats.ts';
 import type { Link } from './link.ts';
 import { documentOf } from './openapi.ts';
 import type { GatewayRequest, Settings } from './options.ts';
@@ -156,15 +156,19 @@ export class Responder {
   /** Answers a request that has no session. */
   async #route({ method, url, headers }: Inbound, caller: Caller, body: unknown, isRpc: boolean): Promise<Outbound> {
     const path = url.pathname.slice(this.#settings.prefix.length).replace(/\/$/, '');
+    const rpcInput = isRpc ? rpcInputOf(body) : undefined;
     if (path === `${RPC_PATH}/subscribe`)
-      return this.#eventStream(caller, this.#streams.openAll(caller, rpcInputOf(body) as StreamRequest[]));
+      return rpcInput === undefined
+        ? json(400, RPC_MALFORMED)
+        : this.#eventStream(caller, this.#streams.openAll(caller, rpcInput as StreamRequest[]));
     const { group = '', key: encoded = '', name = '' } = (isRpc ? RPC_CALL_PATH : PLAIN_PATH).exec(path)?.groups ?? {};
     const route = this.#table.get(group)?.get(name);
     if (route === undefined || method !== (route.verb === 'ask' ? 'POST' : 'GET')) throw notFound();
+    if (isRpc && rpcInput === undefined) return json(400, RPC_MALFORMED);
     const [format, key, requestId] = [isRpc ? RPC : PLAIN, decodeKey(encoded), headers['idempotency-key']];
     try {
       if (route.verb === 'ask') {
-        const call = isRpc ? (rpcInputOf(body) as CallRequest) : { key, input: body, requestId, isRepeat: false };
+        const call = isRpc ? (rpcInput as CallRequest) : { key, input: body, requestId, isRepeat: false };
         return json(200, format.reply(await this.#calls.run(route, group, name, caller.user, call)));
       }
       const input = parseJson(url.searchParams.get('input') ?? '');
