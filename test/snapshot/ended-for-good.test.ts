@@ -17,8 +17,7 @@ async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSn
   const keeper = await system.spawn(Keeper, undefined, { node: 'n1', name: 'keeper', restart });
   const folder = testDirectory();
   const mayEnd = join(folder, 'may-end');
-  keeper.tell.blockUntil(mayEnd);
-  keeper.tell.fail();
+  keeper.tell.blockAndFail(mayEnd);
   await until(() => system.counters().get('n1')?.begun === 1);
   const taking = system.snapshot();
   await wait(20);
