@@ -33,9 +33,16 @@ it.skipIf(!hasPostgres || !hasCommit(PREVIOUS_RELEASE))(
       }
       return await change;
     }
+    async function expectEventsAfterBegins(host: ChildProcess, prefix: string) {
+      const orders = KEYS.map((key) => prefix + key);
+      host.send({ orders });
+      expect((await once(host, 'message'))[0]).toEqual(orders);
+    }
     const old = await startHost(release.path, 'old');
     const next = await callDuring(old, startHost(ROOT, 'next'));
+    await expectEventsAfterBegins(next, 'beside');
     await callDuring(next, stop(old));
+    await expectEventsAfterBegins(next, 'after');
     const back = await callDuring(next, startHost(release.path, 'old'));
     await callDuring(back, stop(next));
   },

@@ -24,7 +24,7 @@ import { AttachedTells } from './attached-tells.ts';
 import { HeldReplies } from './held-replies.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
-import { isStaged, StagedTells } from './staged-tells.ts';
+import { isStaged, StagedTells, untilRowsTaken } from './staged-tells.ts';
 import { Fifo } from './work.ts';
 
 /** The most bytes of messages in the record, and in attachments. */
@@ -187,12 +187,15 @@ export class Outbox {
     };
     this.inFlight.messages++;
     this.inFlight.bytes += message.size;
-    routerFor(kernel, type)
-      .call({ type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT })
-      .then(
-        ({ value }) => this.onAnswer(message, value, undefined),
-        (error: unknown) => this.onAnswer(message, 'retry', error),
-      );
+    const request = { type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT };
+    const deliver = (): Promise<{ value: unknown }> => routerFor(kernel, type).call(request);
+    const delayed = untilRowsTaken(this.activation, to, RECOVERY_DELAY)?.then((areTaken) =>
+      areTaken && !this.activation.isClosed ? deliver() : { value: 'retry' },
+    );
+    (delayed ?? deliver()).then(
+      ({ value }) => this.onAnswer(message, value, undefined),
+      (error: unknown) => this.onAnswer(message, 'retry', error),
+    );
   }
 
   private restore(messages: readonly Outgoing[]): void {
