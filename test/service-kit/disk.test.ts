@@ -1,10 +1,11 @@
-import { readdir, rm } from 'node:fs/promises';
+import { readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { defineService } from 'troupe/service';
 import { openVolume } from 'troupe/storage';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { Keeper } from '../snapshot/fixtures/keeper.ts';
 import { Moved } from './fixtures/moved-probe.ts';
 import { Foldless, Prober, probe } from './fixtures/probe.ts';
 
@@ -147,6 +148,20 @@ it('keeps its data and its subscriptions when a node is killed', async () => {
   await handle.request({ kind: 'put', key: 'k', value: 1 });
   await system.kill('n1');
   expect(await handle.request({ kind: 'get', key: 'k' }, { timeout: 60_000 })).toBe(1);
+  await vi.waitFor(async () => {
+    await handle.request({ kind: 'indicate', value: 2 });
+    expect(seen).toContain(2);
+  }, 20_000);
+});
+
+it('subscribes to a member that was too busy to confirm the subscription', async () => {
+  const { system, options } = await setUp(1);
+  await using handle = await Prober.start(system, options);
+  const release = join(testDirectory(), 'release');
+  (await system.spawn(Keeper, undefined, { node: 'n1' })).tell.blockUntil(release);
+  const seen: number[] = [];
+  await handle.subscribe((value) => void seen.push(value));
+  await writeFile(release, '');
   await vi.waitFor(async () => {
     await handle.request({ kind: 'indicate', value: 2 });
     expect(seen).toContain(2);

@@ -1,6 +1,6 @@
 /** Delivers the indications of a service's members to a function, through an actor on the handle's node. */
 import { defineActor } from '@troupe/actors';
-import type { NodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { spawnReachable } from '../groups/member-actors.ts';
 import { Lifetime } from '../lifetime.ts';
 import type { Members } from './members.ts';
@@ -13,6 +13,8 @@ export interface Subscription extends AsyncDisposable {
   /** Stops calling the listener. */
   close(): Promise<void>;
 }
+
+type Change = 'subscribe' | 'unsubscribe';
 
 /** How long to wait for one member to confirm a change of its subscribers. */
 const CONFIRM = { timeout: 1_000 } as const;
@@ -41,10 +43,15 @@ export async function subscribe(
   const { host } = handle;
   const subscriber = await spawnReachable(host, ServiceSubscriber, undefined);
   const lifetime = new Lifetime(host, handle.name);
-  const askAll = (kind: 'subscribe' | 'unsubscribe'): Promise<unknown> =>
-    host.detached(() =>
-      Promise.allSettled(members.inOrder.map((id) => members.reachable(id)?.ask[kind](subscriber, CONFIRM))),
-    );
+  const ask = async (id: NodeId, kind: Change): Promise<void> => {
+    try {
+      await host.detached(() => members.reachable(id)?.ask[kind](subscriber, CONFIRM));
+    } catch (error) {
+      // A member that is busy, or still loading its store, discards a request that has expired.
+      if (!lifetime.isClosed && isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) void ask(id, kind);
+    }
+  };
+  const askAll = (kind: Change): Promise<unknown> => Promise.all(members.inOrder.map((id) => ask(id, kind)));
   const close = (): Promise<void> => lifetime.close();
   listeners.set(subscriber, listener);
   lifetime.own(subscriber);
