@@ -6,12 +6,13 @@
 import type { EntityContext } from '@troupe/entity';
 import { kernelOf } from '@troupe/entity/extension';
 import { askEntity, findRepeatable, type StepId } from '@troupe/entity/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { KEYS, queueTime, type RememberedId, type Settings, type State } from '../data/format.ts';
 
 /** The name of the background work. */
 export const STEP_CHECK = 'step-ids';
 /** The most ids in one check, whose renewals must fit in one save. */
-const CHECK_MAX = 256;
+const CHECK_MAX = threshold('queue.step-ids.checkMax', 256, [1, 2, 5]);
 /** The time until a kept id is checked again, in milliseconds. */
 const RENEWAL = 3_600_000;
 
@@ -24,7 +25,7 @@ export interface ExpiredId {
 export type CheckedId = readonly [id: string, isKept: boolean];
 
 export function checkStepIds({ name }: Settings, expired: readonly ExpiredId[], ctx: EntityContext): void {
-  const page = expired.slice(0, CHECK_MAX);
+  const page = expired.slice(0, CHECK_MAX.value);
   ctx.background(STEP_CHECK, async (task) => {
     const kept = await findRepeatable(kernelOf(task), page, ({ step }) => step);
     const payload = page.map((each): CheckedId => [each.id, kept.has(each)]);
