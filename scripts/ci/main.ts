@@ -14,7 +14,7 @@ const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
 Installs the workspace and the servers, and runs the steps of CI. With arguments, it reuses an installed workspace.
 
   STEP        runs only the steps whose names start with this, such as verify, share or "example: shop"
-  --share N   adds a share of the slowest tests: 1 to ${SHARES}, or "commit" to let the commit's hash choose
+  --share N   the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
   --list      prints the names of the steps, and runs nothing
   --help      prints this text`;
 
@@ -70,7 +70,7 @@ if (values.list) {
 }
 const only = (steps: readonly Step[]): Step[] => steps.filter((step) => selected.includes(step));
 
-console.log(`\nThis run has ${share === 0 ? 'no share' : `share ${share} of ${SHARES}`} of the slowest tests.`);
+console.log(`\nThis run has share ${share} of ${SHARES} of the slowest tests.`);
 // Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
@@ -84,7 +84,7 @@ await Promise.all(plan.last.map(only).map((steps, index) => (index === 0 ? runLi
 printHeld();
 await simulating;
 printHeld();
-printSummary(tallies, `To repeat a step, run .ci/run ${share === 0 ? '' : `--share ${share} `}'NAME'.`);
+printSummary(tallies, `To repeat a step, run .ci/run --share ${share} 'NAME'.`);
 
 async function run(step: Step, output: Output | undefined): Promise<void> {
   const secondsLeft = Math.max(0, Math.floor(RUN_SECONDS - performance.now() / 1_000));

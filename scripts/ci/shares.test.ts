@@ -17,8 +17,7 @@ it('runs a listed file only in its share, and any other file once in every run',
 });
 
 it('takes the share from the commit or from its number', () => {
-  expect(divide(listTests('long'), chooseShare(undefined)).whole).toEqual([]);
-  expect(shares).toContain(chooseShare('commit'));
+  expect(shares).toContain(chooseShare(undefined));
   expect(shares.map((share) => chooseShare(`${share}`))).toEqual(shares);
   for (const wrong of ['0', '', '1.5', 'all', `${SHARES + 1}`]) expect(() => chooseShare(wrong)).toThrow('--share');
 });

@@ -1,6 +1,6 @@
 /**
- * CI has no time for the files listed here, or for the tests tagged `full`. It divides them into shares, and
- * `--share` adds one to a run.
+ * CI has no time for the files listed here, or for the tests tagged `full`. It divides them into shares, and each
+ * run has one.
  */
 import { spawnSync } from 'node:child_process';
 import { matchesGlob } from 'node:path';
@@ -75,15 +75,14 @@ const ROTATING = [...SEED_RUNS, ...STRESS, ...DETAILS, ...DOWNLOADS].flatMap((pa
 const matches = (path: string, pattern: string): boolean =>
   pattern.includes('*') ? matchesGlob(path, pattern) : path === pattern;
 
-/** Returns the share that `--share` names, from 1, or 0 for none. @throws if there is no such share */
+/** Returns the share that `--share` names, from 1, or else that of the commit. @throws if there is no such share */
 export function chooseShare(given: string | undefined): number {
-  if (given === undefined) return 0;
-  if (given === 'commit') {
+  if (given === undefined) {
     const { stdout } = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: ROOT, encoding: 'utf8' });
     return 1 + (Number.parseInt(stdout?.slice(0, 8), 16) % SHARES || 0);
   }
   if (/^[1-9]\d*$/.test(given) && Number(given) <= SHARES) return Number(given);
-  throw new Error(`Expected --share to be 'commit' or an integer from 1 to ${SHARES}, got ${given}.`);
+  throw new Error(`Expected --share to be an integer from 1 to ${SHARES}, got ${given}.`);
 }
 
 /**

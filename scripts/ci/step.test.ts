@@ -63,6 +63,11 @@ describe('a step of CI', () => {
     expect(tallyOf(undefined, 'No tests', nothing)).toEqual(failedBy('nothing was run; its last lines:\nNo tests'));
   });
 
+  it('does not fail if all of its tests are skipped by name', () => {
+    const skipped = { passed: 0, failures: [], skipped: ['a.test.ts > needs a server'] };
+    expect(tallyOf(undefined, '', skipped)).toEqual(skipped);
+  });
+
   it('counts a test file that was running at the timeout as failed', () => {
     const failures = [{ what: 'a.test.ts > a', why: 'it is wrong' }];
     const tally = countTests({ passed: 5, failures, skipped: [], running: ['b.test.ts'] });

@@ -69,7 +69,7 @@ export function exitOnSignals(): void {
 
 /**
  * Combines a step's exit status with the results it reported. A failed process counts as a failure even if all its
- * tests passed. So does a successful one that ran no tests.
+ * tests passed. So does a successful one that neither ran nor skipped a test.
  *
  * @param end Why the step failed, or undefined.
  * @param tail The end of its output.
@@ -77,7 +77,7 @@ export function exitOnSignals(): void {
 export function tallyOf(end: string | undefined, tail: string, counted: Tally | undefined): Tally {
   const tally = counted ?? { passed: end === undefined ? 1 : 0, failures: [] };
   if (tally.failures.length > 0) return tally;
-  const failure = end ?? (tally.passed === 0 ? 'nothing was run' : undefined);
+  const failure = end ?? (tally.passed === 0 && !tally.skipped?.length ? 'nothing was run' : undefined);
   if (failure === undefined) return tally;
   return { ...tally, failures: [{ what: '', why: `${failure}; its last lines:\n${tail}` }] };
 }

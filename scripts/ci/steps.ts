@@ -43,9 +43,7 @@ export function planSteps(share: number, hasNats: boolean = hasNatsServer()): Pl
       ...shareSteps('long tests', 'long', share, SHORT),
       testStep('tests', ['test'], filesInMemory()),
       ...shareSteps('integration tests', 'integration', share, filesInMemory()),
-      ...(share === 0
-        ? []
-        : [{ ...previousReleaseStep('share of the previous release', share), env: filesInMemory() }]),
+      { ...previousReleaseStep('share of the previous release', share), env: filesInMemory() },
       MAIN_JOB,
     ],
     build: [...checkSteps(), BUILD_ORDER, PACK].map(inBackground),
