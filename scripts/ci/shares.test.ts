@@ -16,6 +16,11 @@ it('runs a listed file only in its share, and any other file once in every run',
   expect(files.map((file) => runs.filter((path) => path === file).length)).toEqual([1, SHARES]);
 });
 
+it('runs every integration file in every run', () => {
+  const files = listTests('integration');
+  for (const share of shares) expect(Object.values(divide(files, share)).flat().sort()).toEqual(files);
+});
+
 it('takes the share from the commit or from its number', () => {
   expect(shares).toContain(chooseShare(undefined));
   expect(shares.map((share) => chooseShare(`${share}`))).toEqual(shares);

@@ -72,8 +72,9 @@ const ROTATING = [...SEED_RUNS, ...STRESS, ...DETAILS, ...DOWNLOADS].flatMap((pa
   return names.split(',').map((name) => `${before}${name}${after}`);
 });
 
+/** A folder's pattern selects only its long tests. Every run has all integration files. */
 const matches = (path: string, pattern: string): boolean =>
-  pattern.includes('*') ? matchesGlob(path, pattern) : path === pattern;
+  pattern.includes('*') ? path.endsWith('.long.test.ts') && matchesGlob(path, pattern) : path === pattern;
 
 /** Returns the share that `--share` names, from 1, or else that of the commit. @throws if there is no such share */
 export function chooseShare(given: string | undefined): number {
