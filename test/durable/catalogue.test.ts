@@ -93,7 +93,7 @@ async function simulate(setups: Record<string, Setup>, run: (world: World) => Pr
   const all: Record<string, Setup> = { web: { ...NEW.all, queues: [Emails], role: 'client' }, ...setups };
   events = [];
   const processes = replicas(Object.keys(all), ({ name }: { name: string }) => start(name, all[name] as Setup, store));
-  await simulateProcesses({ processes }, async (world) => {
+  return await simulateProcesses({ processes }, async (world) => {
     for (const name of Object.keys(setups)) world.kill(name);
     await world.whenUp('web');
     await run(world);
@@ -311,6 +311,19 @@ describe('a definition without a host, beside hosts of others', () => {
       await world.call('old', ({ app }) => app.queues.publish(News, 'first'));
       expect(await world.call('auditor', ({ app }) => app.queues.stats('News/audit'))).toMatchObject({ depth: 1 });
     }));
+
+  it('keeps the messages of a subscription that no process lists, adds none, and warns', async () => {
+    const hosts = { old: { queues: [News, Emails] }, auditor: { queues: [AuditedNews] } };
+    const { logs } = await simulate(hosts, async (world) => {
+      await join(world, 'old', 'auditor');
+      await world.call('old', ({ app }) => app.queues.publish(News, 'listed'));
+      await world.stop('auditor');
+      await world.call('old', ({ app }) => app.queues.publish(News, 'removed'));
+      await join(world, 'auditor');
+      expect(await world.call('auditor', ({ app }) => app.queues.stats('News/audit'))).toMatchObject({ depth: 1 });
+    });
+    expect(logs.map(({ text }) => text)).toContainEqual(expect.stringContaining('does not list a subscription'));
+  });
 });
 
 describe('a running job', () => {
