@@ -41,6 +41,12 @@ function withMistake(service: string, kind: string): ServiceSimulation {
   };
 }
 
+/** An injected bug may violate another property first. */
+const checkingOnly = (property: string, simulation: ServiceSimulation): ServiceSimulation => ({
+  ...simulation,
+  always: Object.fromEntries(Object.entries(simulation.always ?? {}).filter(([name]) => name === property)),
+});
+
 const run = (simulation: ServiceSimulation) => runProcesses(simulation, new RandomChooser(1));
 
 const withoutIdentity = async (readFile: (...args: unknown[]) => unknown, path: string, range: unknown) =>
@@ -57,9 +63,7 @@ it.each([
     reached: expect.arrayContaining([`${kind} is rejected`, SURVIVED]),
   });
   const bug = methodBug({ id: kind, what: 'the check finds nothing', service, method, replacement });
-  // An admitted member may violate another property first.
-  const always = Object.fromEntries(Object.entries(simulation.always ?? {}).filter(([name]) => name === REJECTED));
-  const { violation, exits } = await run(bug.inject({ ...simulation, always, livenessTicks: 30_000 }));
+  const { violation, exits } = await run(bug.inject({ ...checkingOnly(REJECTED, simulation), livenessTicks: 30_000 }));
   expect(exits.find(({ reason }) => reason === 'failed')?.error).toBeUndefined();
   expect(violation?.property).toBe(REJECTED);
 });
@@ -79,6 +83,7 @@ it('finds a health report that overlooks a missing member', async () => {
     method: [...KEEPER, 'complete'],
     replacement: async () => ({ isClustered: true, members: ['a', 'b', 'c'].map((id) => ({ id })) }),
   });
-  const { violation } = await run(bug.inject(withMistake('paxos', 'an older copy')));
-  expect(violation?.property).toBe('a group that is reported as healthy survives the loss of one member');
+  const property = 'a group that is reported as healthy survives the loss of one member';
+  const { violation } = await run(bug.inject(checkingOnly(property, withMistake('paxos', 'an older copy'))));
+  expect(violation?.property).toBe(property);
 });

@@ -61,7 +61,14 @@ it('detects a service that waits behind a stalled consumer', { timeout: 120_000 
       return workload.start(system, { ...placement, node: 'main' }, settings);
     },
   };
-  const simulation = { ...stackOf([withoutFlowControl]), faults: false, safetyTicks: 0 } as const;
+  const stack = stackOf([withoutFlowControl]);
+  // During an operator's restarts, the failing calls would violate another property first.
+  const run: typeof stack.run = (world) => {
+    const value = (label: string, count: number) =>
+      ['planned', 'mistake', 'member loss'].includes(label) ? 0 : world.choose(label, count);
+    return stack.run(Object.create(world, { choose: { value } }));
+  };
+  const simulation = { ...stack, run, faults: false, safetyTicks: 0 } as const;
   const { violation } = await runProcesses(simulation, new RandomChooser(1));
   expect(violation?.property).toBe('stalled consumer: every process commits while its producers are paused');
 });
