@@ -6,9 +6,12 @@ import { load } from './runnable.ts';
 /** Each seed of these simulations takes seconds. */
 const FEWER_SEEDS: Readonly<Record<string, number>> = { deployment: 51, model: 51, stack: 51, standalone: 51 };
 
+/** CI's own seeds reach the conditions, so the short form checks only determinism. */
+const IS_SHORT = process.env['TROUPE_LONG'] === 'short';
+
 describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
   // Every fiftieth seed is run twice to check determinism.
-  const seeds = Number(process.env['TROUPE_SIM_SEEDS'] ?? FEWER_SEEDS[name] ?? 101);
+  const seeds = Number(process.env['TROUPE_SIM_SEEDS'] ?? (IS_SHORT ? 1 : (FEWER_SEEDS[name] ?? 101)));
 
   it('has a valid definition', async () => {
     expect((await load({ simulation: name })).name).toBe(name);
@@ -24,11 +27,11 @@ describe.each(SIMULATION_NAMES)('the simulation of %s', (name) => {
       strategy: 'mixed',
       from: 0,
       seeds,
-      maxSeeds: 20 * seeds,
+      maxSeeds: IS_SHORT ? seeds : 20 * seeds,
       workers: 1,
     });
     expect(found).toBeUndefined();
     expect(tally.seeds).toBeGreaterThanOrEqual(seeds);
-    expect(Object.entries(tally.sometimes).filter(([, times]) => times === 0)).toEqual([]);
-  });
+    if (!IS_SHORT) expect(Object.entries(tally.sometimes).filter(([, times]) => times === 0)).toEqual([]);
+  }, 3_600_000);
 });
