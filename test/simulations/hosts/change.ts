@@ -8,6 +8,9 @@ import type { Claim } from './store.ts';
 /** A change has ended when no shard has been claimed for this long, in ticks. */
 const QUIET = 2 * HANDOFF_TIMEOUT + 150;
 
+/** The manual gives no time for a planned move. One that waits this many ticks for its next claim has stalled. */
+const STALLED = 6 * PROMPT;
+
 /** The warnings and errors that only a fault causes. */
 const FAULT_LOGS = /cannot claim|cannot host|cannot reach its store|has taken|storeId|lost a commit|could not/;
 
@@ -138,7 +141,7 @@ export class Change {
 
   async #settle(): Promise<void> {
     const { run, store, assignments } = this.fleet;
-    const delay = (this.plan.delay ?? (this.hasLoans ? 6 : 2) * PROMPT) + this.holdsFor;
+    const delay = (this.plan.delay ?? STALLED) + this.holdsFor;
     const isSettled = (): boolean => {
       const claimed = new Set(this.claims.map(({ shard }) => shard));
       const isPlaced = (shard: number) => this.#layout.claim(shard, store.owners[shard]).owner === store.owners[shard];
