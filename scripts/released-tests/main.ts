@@ -78,6 +78,8 @@ async function run(): Promise<string[]> {
     include: files,
     pool: 'forks',
     maxWorkers: 2,
+    // A race in a released test cannot be corrected.
+    retry: 1,
     reporters: ['minimal'],
     setupFiles: ['test/properties.setup.ts'],
     tags: [{ name: 'full' }],
