@@ -45,7 +45,8 @@ it('keeps 100,000 waiting runs out of memory, also after a restart', { tags: 'fu
   const startedAt = performance.now();
   await using second = await start(system, options);
   console.log({ bytesPerRun, restartMilliseconds: performance.now() - startedAt });
-  for (let count = 0; count < 12; count++) expect(await sleep(250).then(() => activeIn(second))).toBe(0);
+  // The workflow's index is an entity too.
+  for (let count = 0; count < 12; count++) expect(await sleep(250).then(() => activeIn(second))).toBeLessThan(2);
   expect(calls).toBe(RUNS);
   expect(bytesPerRun).toBeLessThan(50);
   await second.send(Waiting, 'run-76543', 'approval', 1);
