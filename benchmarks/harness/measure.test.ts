@@ -76,6 +76,16 @@ describe('measure', () => {
     expect(start.counts).toEqual([8, 8, 8, 8]);
   });
 
+  test('warms a subject up again if it has waited long for its first turn', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const [prompt, late] = [subject(1), subject(1)];
+    await measure(prompt, WORKLOAD, EFFORT, async () => {});
+    const outcomes = await measure(late, WORKLOAD, EFFORT, async () => void vi.advanceTimersByTime(60_000));
+    expect(outcomes).toHaveLength(EFFORT.samples);
+    expect(late.counts.length).toBeGreaterThan(prompt.counts.length);
+  });
+
   test('does not force garbage collection after a warm-up', async () => {
     const gc = vi.fn();
     vi.stubGlobal('gc', gc);

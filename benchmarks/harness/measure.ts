@@ -62,6 +62,8 @@ export const FULL: Effort = {
 
 /** More than one, so that a subject's deferred work, such as a checkpoint, mostly falls into its own samples. */
 const SAMPLES_PER_TURN = 3;
+const COOLS_AFTER_MILLISECONDS = 6_000;
+const SECOND_WARMUP_MILLISECONDS = 3_000;
 const COUNT_FIRST = 500;
 const COUNT_GROWTH = 4;
 /** The maximum number of operations per call to `Bench.warm`. */
@@ -93,7 +95,9 @@ export async function measure(
   // them. Ordinary collections keep both. Forcing one after a warm-up would make every sample recompile.
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
+    const idleSince = performance.now();
     if (sample % SAMPLES_PER_TURN === 0) await turn?.();
+    if (sample === 0 && workload.fixed !== true) await warmAgain(bench, count, performance.now() - idleSince);
     if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));
   }
@@ -120,6 +124,12 @@ async function warmUp(run: Bench['run'], countMax: number, effort: Effort, warms
     if (spent >= (done < warmsAfter ? effort.slowWarmupMilliseconds : effort.warmupMilliseconds)) return fitting;
     count = Math.min(fitting, count * COUNT_GROWTH);
   }
+}
+
+/** A subject is idle while the later ones warm up, and runs more slowly for a while afterwards. */
+async function warmAgain(bench: Bench, count: number, idleMilliseconds: number): Promise<void> {
+  if (idleMilliseconds < COOLS_AFTER_MILLISECONDS) return;
+  for (let spent = 0; spent < SECOND_WARMUP_MILLISECONDS; ) spent += verified(await bench.run(count)).milliseconds;
 }
 
 function verified(outcome: Outcome): Outcome {
