@@ -89,7 +89,7 @@ type Application = Awaited<ReturnType<typeof start>>;
 type World = ProcessWorld<Record<string, Application>, unknown>;
 
 /** Only the process `web`, a client with the new code, runs at first. */
-async function simulate(setups: Record<string, Setup>, run: (world: World) => Promise<void>, store = memoryStore()) {
+async function outcomeOf(setups: Record<string, Setup>, run: (world: World) => Promise<void>, store = memoryStore()) {
   const all: Record<string, Setup> = { web: { ...NEW.all, queues: [Emails], role: 'client' }, ...setups };
   events = [];
   const processes = replicas(Object.keys(all), ({ name }: { name: string }) => start(name, all[name] as Setup, store));
@@ -99,6 +99,8 @@ async function simulate(setups: Record<string, Setup>, run: (world: World) => Pr
     await run(world);
   });
 }
+
+const simulate = async (...args: Parameters<typeof outcomeOf>) => void (await outcomeOf(...args));
 
 async function join(world: World, ...names: string[]): Promise<void> {
   for (const name of names) await world.start(name);
@@ -314,7 +316,7 @@ describe('a definition without a host, beside hosts of others', () => {
 
   it('keeps the messages of a subscription that no process lists, adds none, and warns', async () => {
     const hosts = { old: { queues: [News, Emails] }, auditor: { queues: [AuditedNews] } };
-    const { logs } = await simulate(hosts, async (world) => {
+    const { logs } = await outcomeOf(hosts, async (world) => {
       await join(world, 'old', 'auditor');
       await world.call('old', ({ app }) => app.queues.publish(News, 'listed'));
       await world.stop('auditor');
