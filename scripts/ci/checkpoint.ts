@@ -1,30 +1,44 @@
 /** Lets a long run of steps resume. */
+import { hash } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
-import { readJson } from '../workspace.ts';
+import { join } from 'node:path';
+import { readJson, type SourceFile } from '../workspace.ts';
 import type { Step, Tally } from './step.ts';
 
-/** Runs the steps that the file does not record as passed, and adds each one that passes. Returns all results. */
-export async function runRemaining(
-  steps: readonly Step[],
-  path: string,
-  run: (step: Step) => Promise<Tally>,
-): Promise<Map<string, Tally>> {
-  const passed = readPassed(path);
-  const tallies = new Map<string, Tally>();
-  mkdirSync(dirname(path), { recursive: true });
-  for (const step of steps) {
-    const tally = passed[step.name] ?? (await run(step));
-    tallies.set(step.name, tally);
-    // A step that was skipped runs again, because its server may have been installed since.
-    if (tally.failures.length > 0 || tally.passed === 0) continue;
-    passed[step.name] = tally;
-    writeFileSync(`${path}.new`, JSON.stringify(passed));
-    renameSync(`${path}.new`, path);
-  }
-  return tallies;
-}
+/** Stands for the previous release's tests in `Step.tests`, because they are not in the checkout. */
+export const RELEASED_TESTS = 'scripts/released-tests/reasons.ts';
 
-export function readPassed(path: string): Record<string, Tally> {
-  return existsSync(path) ? readJson(path) : {};
+const isTest = (path: string): boolean => /\.(test|toolchain)\.ts$/.test(path) || path === RELEASED_TESTS;
+
+/** The steps that have passed. A result counts until a file changes, other than a test that the step does not run. */
+export class Checkpoint {
+  readonly #folder: string;
+  readonly #files: readonly (readonly [path: string, hash: string])[];
+
+  constructor(folder: string, files: readonly SourceFile[]) {
+    this.#folder = folder;
+    this.#files = files.map(({ path, text }) => [path, hash('sha1', text)]);
+  }
+
+  hasPassed(step: Step): boolean {
+    return existsSync(this.#pathOf(step));
+  }
+
+  /** Returns the recorded result of a step that has passed. Otherwise runs the step, and records it if it passes. */
+  async resume(step: Step, run: (step: Step) => Promise<Tally>): Promise<Tally> {
+    const path = this.#pathOf(step);
+    if (existsSync(path)) return readJson(path);
+    const tally = await run(step);
+    // A step that was skipped runs again, because its server may have been installed since.
+    if (tally.failures.length > 0 || tally.passed === 0) return tally;
+    mkdirSync(this.#folder, { recursive: true });
+    writeFileSync(`${path}.new`, JSON.stringify(tally));
+    renameSync(`${path}.new`, path);
+    return tally;
+  }
+
+  #pathOf({ name, tests }: Step): string {
+    const inputs = this.#files.filter(([path]) => tests === undefined || !isTest(path) || tests.includes(path));
+    return join(this.#folder, `${hash('sha1', JSON.stringify([name, inputs]))}.json`);
+  }
 }

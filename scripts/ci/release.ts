@@ -1,20 +1,20 @@
-/** `npm run test:release`: runs every step in its full form, one after another. */
-import { createHash } from 'node:crypto';
+/** `npm run test:release`: runs every step in its full form. The simulations run beside the other steps. */
 import { rmSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { readCommitted } from '../hygiene.ts';
 import { ROOT } from '../workspace.ts';
-import { readPassed, runRemaining } from './checkpoint.ts';
+import { Checkpoint } from './checkpoint.ts';
 import { orUsageError, selectSteps } from './selection.ts';
-import { exitOnSignals, runStep } from './step.ts';
+import { exitOnSignals, runStep, type Step, type Tally } from './step.ts';
 import { releaseSteps } from './steps.ts';
 import { printSummary } from './summary.ts';
 
 const HELP = `Usage: npm run test:release -- [STEP ...] [OPTIONS]
 
 Runs every check, test, example, simulation and benchmark workload in its full form. This takes hours.
-Run it again to resume: a step that has passed is not repeated until a file of the repository changes.
+Run it again to resume: a step that has passed is not repeated until a file changes, other than another step's test.
 
   STEP        runs only the steps whose names start with this, such as "long: test/raft"
   --seeds N   the seeds of each simulation (default: 20 times those of CI)
@@ -44,15 +44,38 @@ const steps = orUsageError(() => {
   return selectSteps(releaseSteps(seeds === undefined ? undefined : Number(seeds)), positionals);
 });
 
-const sources = createHash('sha1');
-for (const { path, text } of readCommitted()) sources.update(`${path}\0${text}\0`);
-const checkpoint = join(ROOT, 'dist', 'test-release', `${sources.digest('hex')}.json`);
-if (values.restart) rmSync(checkpoint, { force: true });
-const passed = readPassed(checkpoint);
+const folder = join(ROOT, 'dist', 'test-release');
+if (values.restart) rmSync(folder, { recursive: true, force: true });
+const checkpoint = new Checkpoint(folder, readCommitted());
+const tallies = new Map<string, Tally>();
 
-if (values.list) for (const { name } of steps) console.log(`${name in passed ? 'passed' : 'to run'}  ${name}`);
+if (values.list)
+  for (const step of steps) console.log(`${checkpoint.hasPassed(step) ? 'passed' : 'to run'}  ${step.name}`);
 else {
   exitOnSignals();
-  console.log(`${steps.filter(({ name }) => name in passed).length} of ${steps.length} steps have already passed.`);
-  printSummary(await runRemaining(steps, checkpoint, runStep), 'Run the command again to repeat only those steps.');
+  console.log(
+    `${steps.filter((step) => checkpoint.hasPassed(step)).length} of ${steps.length} steps have already passed.`,
+  );
+  // One sequence for each CPU core shares this iterator.
+  const background = steps.filter((step) => step.isBackground).values();
+  await Promise.all([
+    runAll(
+      steps.filter((step) => !step.isBackground),
+      runStep,
+    ),
+    ...Array.from({ length: availableParallelism() }, () => runAll(background, runHeld)),
+  ]);
+  printSummary(tallies, 'Run the command again to repeat only those steps.');
+}
+
+async function runAll(sequence: Iterable<Step>, run: (step: Step) => Promise<Tally>): Promise<void> {
+  for (const step of sequence) tallies.set(step.name, await checkpoint.resume(step, run));
+}
+
+/** Prints the step's output in one piece when it has finished. */
+async function runHeld(step: Step): Promise<Tally> {
+  const output: string[] = [];
+  const tally = await runStep(step, (text) => void output.push(text));
+  process.stdout.write(output.join(''));
+  return tally;
 }

@@ -27,6 +27,8 @@ export interface Step {
   readonly missing?: string;
   /** The name of an earlier step whose files this one reads. */
   readonly needs?: string;
+  /** The only test files that the step reads. Without this list, it may read all of them. */
+  readonly tests?: readonly string[];
   /** Runs the step at a low priority, so that it uses the CPU time that other steps leave idle. */
   readonly isBackground?: boolean;
   /** Returns the results of a step that runs several tests. */

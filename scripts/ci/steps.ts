@@ -6,6 +6,7 @@ import { CHECKS } from '../checks.ts';
 import { TOOL_ENV } from '../run-tool.ts';
 import { listTests, type Tier } from '../test-tiers.ts';
 import { ROOT, readJson } from '../workspace.ts';
+import { RELEASED_TESTS } from './checkpoint.ts';
 import { divide, SHARES } from './shares.ts';
 import { BY_SERVICE, IN_ONE_THREAD, seedOptions, seedsOf } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
@@ -62,35 +63,43 @@ const RELEASE_STEP_SECONDS = 12 * 3_600;
  */
 export function releaseSteps(seeds?: number): Step[] {
   const shares = Array.from({ length: SHARES }, (_, index) => index + 1);
-  const script = (name: string, ...args: string[]): Omit<Step, 'timeoutSeconds'> => ({
+  const script = (name: string, ...args: string[]): Step => ({
     name,
     command: ['npm', 'run', ...args],
+    timeoutSeconds: RELEASE_STEP_SECONDS,
   });
   const simulate = (name: string): Step => {
     const { from, max } = seedsOf(name);
     const count = seeds ?? max;
-    return troupeStep(
-      'sim',
+    return simStep(
       name,
-      ...`--from ${from} --seeds ${count} --max-seeds ${10 * Math.max(count, max)} --strict`.split(' '),
+      `--from ${from} --seeds ${count} --max-seeds ${10 * Math.max(count, max)} --strict`.split(' '),
     );
   };
-  return [
-    ...checkSteps(),
-    script('build', 'build', '--', '--lint-all'),
-    testStep('tests', ['test'], FULL),
-    testStep('integration tests', ['test:integration'], FULL),
-    ...listTests('long').map((path) => testStep(`long: ${path}`, ['test:long', path], FULL)),
-    testStep('toolchains', ['test:toolchains'], FULL),
+  const previousRelease = [
     ...shares.map((share) => previousReleaseStep(`previous release: tests ${share}/${SHARES}`, share)),
     ...shares.map((share) => previousReleaseStep(`previous release: long tests ${share}/${SHARES}`, share, '--long')),
+  ];
+  const programs = [
     MAIN_JOB,
     ...exampleSteps({}).map(skipping(hasNatsServer())),
     script('benchmarks', 'bench', '--', '--quick'),
     script('known mutations', 'sim:mutants', '--', '--file', 'scripts/sim-mutants/known.json'),
+  ];
+  const simulations = [
     ...serviceSteps(),
     ...[...IN_ONE_THREAD, ...BY_SERVICE, ...simulationFiles()].map(simulate),
     ...packagedSteps(simulate, []),
+  ];
+  return [
+    ...checkSteps(),
+    script('build', 'build', '--', '--lint-all'),
+    testStep('tests', ['test'], FULL),
+    { ...testStep('integration tests', ['test:integration'], FULL), tests: listTests('integration') },
+    ...listTests('long').map((path) => ({ ...testStep(`long: ${path}`, ['test:long', path], FULL), tests: [path] })),
+    testStep('toolchains', ['test:toolchains'], FULL),
+    ...previousRelease.map((step) => ({ ...step, tests: [RELEASED_TESTS] })),
+    ...[...programs, ...simulations.map(inBackground)].map((step) => ({ ...step, tests: [] })),
   ].map((step) => ({ ...step, timeoutSeconds: RELEASE_STEP_SECONDS }));
 }
 
@@ -222,10 +231,7 @@ function exampleSteps(options: typeof EXAMPLE_OPTIONS): Step[] {
 
 /** Runs seeds of every packaged protocol and every example's simulation, and explores the packaged protocols. */
 function simulationSteps(): Step[] {
-  const simulate = (name: string): Step => {
-    const step = troupeStep('sim', name, ...seedOptions(name));
-    return { ...step, command: [...step.command, ...BESIDE_THE_TESTS] };
-  };
+  const simulate = (name: string): Step => simStep(name, seedOptions(name));
   // The simulations of a group load the same code.
   const groups = Map.groupBy(IN_ONE_THREAD, (name) => /postgres|^model(?!.*postgres)/.exec(name)?.[0] ?? 'variations');
   return [
@@ -272,6 +278,11 @@ const seedsStep = (title: string, script: string, simulations: readonly string[]
 
 /** The tests have priority, and can hold up a simulation for seconds. */
 const BESIDE_THE_TESTS = ['--workers', '1', '--stall', '120'];
+
+function simStep(name: string, options: readonly string[]): Step {
+  const step = troupeStep('sim', name, ...options);
+  return { ...step, command: [...step.command, ...BESIDE_THE_TESTS] };
+}
 
 function troupeStep(...args: readonly string[]): Step {
   // The listing already runs through npx, which is slow to start.
