@@ -36,10 +36,10 @@ describe('checkLinks', () => {
 
 describe('relink', () => {
   it('follows moved pages, and replaces other links with their paths', () => {
-    const text = '[a](#a) [all](../examples#top) [Hello](../examples/hello) [hello](../examples/hello)';
+    const text = '[a](#a) [all](../examples#top) [hello](../examples/hello) [examples/hello](../examples/hello)';
     const layout = new Map([['examples/README.md', 'site/examples/index.md']]);
     expect(relink({ path: 'docs/a.md', text }, 'site/a.md', layout)).toBe(
-      '[a](#a) [all](examples/index.md#top) Hello (`examples/hello`) `examples/hello`',
+      '[a](#a) [all](examples/index.md#top) hello (`examples/hello`) `examples/hello`',
     );
   });
 });

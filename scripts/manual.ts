@@ -33,6 +33,7 @@ export function relink(page: SourceFile, to: string, layout: Layout): string {
     if (path === page.path && hash !== '') return `[${text}](${hash})`;
     const target = layout.get(path) ?? layout.get(`${path}/README.md`);
     if (target !== undefined) return `[${text}](${posix.relative(posix.dirname(to), target)}${hash})`;
-    return path.endsWith(text) ? `\`${path}\`` : `${text} (\`${path}\`)`;
+    const isPath = /[./]/.test(text) && path.endsWith(text);
+    return isPath ? `\`${path}\`` : `${text} (\`${path}\`)`;
   });
 }
