@@ -26,7 +26,8 @@ export async function takeIntake(settings: Settings, state: State, upTo: number,
   const { position = 0, marker } = state.intake ?? {};
   const from = intakeKey(position + 1);
   const end = position + PAGE.value;
-  let items = await ctx.items.range<IntakeValue>({ from, before: intakeKey(end + ITEM_MESSAGES_MAX), limit: 1_000 });
+  const before = intakeKey(end + ITEM_MESSAGES_MAX);
+  let items = await ctx.items.range<IntakeValue>({ from, before, limit: PAGE.value });
   // Items that were deleted by hand must not hide the later ones.
   if (items.length === 0 && upTo > position)
     items = await ctx.items.range<IntakeValue>({ from, before: `${INTAKE_PREFIX}:`, limit: 1 });
