@@ -44,7 +44,8 @@ export const QUORUM_TIMEOUT = 500;
 export const VOTERS_MAX = 5;
 /** The time in which a store recovers from an event. */
 export const RECOVERY_TICKS = 15_000;
-const START_TICKS = 3_000;
+/** A first start waits up to a minute for missing processes. None is missing here, so it must not use up that time. */
+const START_TICKS = 30_000;
 const IDLE_TICKS = 4_000;
 /** A voter updates its record, and looks for former members. Heartbeats would be several times as many. */
 const IDLE_MESSAGES_MAX = 20;

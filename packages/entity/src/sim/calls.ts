@@ -45,6 +45,8 @@ export async function repeat<T>(world: World, label: string, request: Request<T>
   for (;;) {
     const result = await attempt(world, label, request);
     if (result.type === 'ok' || result.code === HANDLER_FAILED) return result;
+    // An earlier attempt was applied, and an erase has removed its reply.
+    if (result.code === 'TROUPE_ENTITY_REPLY_DISCARDED') return { type: 'ok', value: undefined as T };
     if (result.type === 'info' && !world.isHealed) world.observed.reached.add('a call is repeated with its request id');
     await world.sleep(RETRY_PAUSE);
   }
