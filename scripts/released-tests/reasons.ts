@@ -8,6 +8,10 @@ const each = (names: readonly string[], reason: string): Reasons[string] =>
 
 /** The tests of the previous release that fail on this checkout. Each reason says why no correct program breaks. */
 export const REASONS: Reasons = {
+  'test/actors/simulated.long.test.ts': {
+    'a node that exits > loses the messages sent by the handler that crashed it, unbegun, on threads':
+      'It fails on its own release too. It waits for the loss of a message that the thread has already delivered.',
+  },
   'test/compose/services.test.ts': {
     ...each(
       ['Raft', 'Paxos', 'Pbft', 'Broadcast'].map((engine) => `one table runs On${engine}`),
@@ -15,6 +19,14 @@ export const REASONS: Reasons = {
     ),
     'a value that cannot be stored fails the first call that puts it in the state':
       'The program is incorrect. The log and health now report the value, because the failed call had taken effect.',
+  },
+  'test/durable/intake-faults.long.test.ts': {
+    'jobs and runs on PostgreSQL (needs postgres) > lets a worker thread wait for a run that is still staged':
+      "Its trigger forbids deletes from Troupe's staging table. A run now deletes its row in the save that begins it.",
+  },
+  'test/durable/intake.long.test.ts': {
+    'a cluster without hosts (needs postgres) > keeps an ordered job behind one that was staged beside release 0.3':
+      OLD_PROCESS,
   },
   'test/entity/attachments.test.ts': {
     'a request id > is kept for ten minutes, however many follow it, and then deleted':
@@ -40,6 +52,10 @@ export const REASONS: Reasons = {
     'does not send a call that has had to wait as the user who has signed in since': OWN_USER,
   },
   'test/web/sessions.test.ts': { 'never retries a call as another user, with authorization': OWN_USER },
+  'test/web/simulation.long.test.ts': {
+    'finds the bug no-user within 100 seeds':
+      "A retry now keeps its own user's headers, so these seeds give no wrong result even with the injected bug.",
+  },
   'test/workflow/step-errors.test.ts': {
     'does not repeat a suspect that outlasts a failed save, and ends while its next attempt waits':
       'Failed saves no longer count as crashes, so the next attempt has no backoff to wait for. Steps run at least once.',
