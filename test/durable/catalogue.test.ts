@@ -67,6 +67,11 @@ const Chat = defineEntity(import.meta, 'Chat', {
   init: () => ({}),
   on: { say: (_state, ticks: number, ctx) => ctx.sleep(ticks).then(() => ctx.signal.aborted) },
 });
+const Lingering = defineEntity(import.meta, 'Lingering', {
+  init: () => ({}),
+  hooks: { passivated: (_state, _reason, ctx) => ctx.sleep(1_500) },
+  on: { wake() {} },
+});
 const topic = (...names: string[]) =>
   defineDurableTopic<string>({ url: `${import.meta.url}?${names}` }, 'News', {
     subscriptions: Object.fromEntries(names.map((name) => [name, {}])),
@@ -230,6 +235,18 @@ describe('hosts with different lists', () => {
       await join(world, 'mailer');
       expect(await problems(world, 'accounts')).toBe('');
     }));
+
+  it('does not report its own definitions as unlisted while it stops', async () => {
+    const entities = [OLD.Account, Lingering];
+    const { logs } = await outcomeOf({ only: { entities } }, async (world) => {
+      await world.start('only');
+      await each(world, ({ system }, key) => system.entity(NEW.Account, key).ask.note('a'));
+      await world.call('only', ({ system }) => system.entity(Lingering, '').ask.wake());
+      await world.sleep(500);
+      await world.stop('only');
+    });
+    expect(logs.filter(({ text }) => text?.includes('no host lists'))).toEqual([]);
+  });
 
   it('fires the schedule of a workflow that another host runs', () =>
     simulate({ ...LISTS, imports: { workflows: [OLD.Import] } }, async (world) => {

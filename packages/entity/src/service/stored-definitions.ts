@@ -81,7 +81,7 @@ export class StoredDefinitions {
   private async findings(timeout: number): Promise<Findings> {
     const { kernel, settings } = this;
     if (kernel.timers.now() - this.checkedAt > FRESH_FOR) await within(kernel, timeout / 2, this.check());
-    const gone = [...this.gone].filter(([type]) => !this.coordinator.hasHostFor(type));
+    const gone = [...this.gone].filter(([type]) => !this.isListed(type));
     const parts = gone.map(([type, holding]) => ({
       type: 'definitions' as const,
       kind: settings.kind,
@@ -90,6 +90,11 @@ export class StoredDefinitions {
       reason: describe(type, holding),
     }));
     return { parts };
+  }
+
+  /** This host's own definitions count even while it stops. */
+  private isListed(type: string): boolean {
+    return this.settings.definitions.some(({ name }) => name === type) || this.coordinator.hasHostFor(type);
   }
 
   private async record(): Promise<void> {
@@ -116,7 +121,7 @@ export class StoredDefinitions {
     const gone = new Map<string, Holding>();
     for (const namespace of namespacesOf(this.settings.kind))
       for (const type of await coordinator.store.keys(recordTypeOf(namespace), undefined, NAMES_MAX)) {
-        const holding = coordinator.hasHostFor(type) ? 'nothing' : await this.holdingOf(type);
+        const holding = this.isListed(type) ? 'nothing' : await this.holdingOf(type);
         if (holding === 'nothing' || this.lifetime.isClosed) continue;
         if (!this.gone.has(type)) kernel.host.log.warn({ definition: type }, describe(type, holding));
         gone.set(type, holding);
