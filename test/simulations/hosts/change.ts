@@ -121,7 +121,7 @@ export class Change {
       : 0;
     expectBetween(run, 'the rest of a stop, after its work and its handover', stopTicks, -Infinity, 3 * PROMPT);
     this.#checkClaims();
-    this.#checkActive();
+    await this.#checkActive();
     if (this.isPlanned) {
       run.expect(
         'the faults that a planned change logs',
@@ -184,13 +184,18 @@ export class Change {
   }
 
   /** A former owner keeps no entity in memory. The entities of a worker that has exited report no passivation. */
-  #checkActive(): void {
+  async #checkActive(): Promise<void> {
     const { fleet } = this;
-    for (const [id, node] of fleet.reports.active) {
-      const [type, key] = id.split('/') as [Type, string];
-      const host = fleet.hosts.find(({ name }) => node === `${name}/main`);
-      if (host) fleet.run.expect(`the process that has ${id} in memory`, host.name, fleet.serverOf({ type, key }));
-    }
+    const { run, reports } = fleet;
+    const misplaced = (): [string, string][] =>
+      [...reports.active].filter(([id, node]) => {
+        const [type, key] = id.split('/') as [Type, string];
+        return fleet.hosts.some(({ name }) => node === `${name}/main` && name !== fleet.serverOf({ type, key }));
+      });
+    // A failed owner cannot recall its loans, so its borrowers must notice the new claim themselves.
+    const end = run.world.now + (this.hasLoans && !this.isPlanned ? STALLED : 0);
+    while (misplaced().length > 0 && run.world.now < end) await run.world.sleep(PROMPT / 2);
+    run.expect('the entities in the memory of a former host', misplaced(), []);
   }
 
   async #checkMember(member: Member): Promise<void> {

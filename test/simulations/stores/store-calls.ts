@@ -100,7 +100,9 @@ export class StoreCalls {
         // The order of equal times is not specified, so each is unique.
         dueAt: run.pick('due', [undefined, old?.dueAt, run.choose('time', 50) * 2 ** 20 + run.nextId()]),
         expected: expected === undefined ? undefined : Buffer.from(expected),
+        // Only entities have items. Troupe's own record types do not.
         ...(this.#contents.writesItems &&
+          !id.type.includes('#') &&
           run.pick('items', [{}, { items }, { items }, { items }, { items, clearItems: true }, { clearItems: true }])),
       };
     });
