@@ -86,6 +86,9 @@ const SEEDS: Readonly<Record<string, number>> = {
 /** These shorten the search for a rare condition or an injected bug. */
 const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, 'stack:entity': 231, 'standalone:entity': 885 };
 
+/** The megabytes of the simulations that need more than the default of `troupe sim`. */
+export const MEMORY: Readonly<Record<string, number>> = { 'model:workflow-crashes': 4_096 };
+
 /** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
 export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
   /:|^(deployment|durable|entity|model|pbft-parties|queue|workflow)$/.test(name),

@@ -8,7 +8,7 @@ import { listTests, type Tier } from '../test-tiers.ts';
 import { ROOT, readJson } from '../workspace.ts';
 import { RELEASED_TESTS } from './checkpoint.ts';
 import { divide, SHARES } from './shares.ts';
-import { BY_SERVICE, IN_ONE_THREAD, seedOptions, seedsOf } from './simulations.ts';
+import { BY_SERVICE, IN_ONE_THREAD, MEMORY, seedOptions, seedsOf } from './simulations.ts';
 import type { Step, Tally } from './step.ts';
 import { REPORT_VARIABLE, type TestReport } from './test-reporter.ts';
 
@@ -280,7 +280,7 @@ const seedsStep = (title: string, script: string, simulations: readonly string[]
 const BESIDE_THE_TESTS = ['--workers', '1', '--stall', '120'];
 
 function simStep(name: string, options: readonly string[]): Step {
-  const step = troupeStep('sim', name, ...options);
+  const step = troupeStep('sim', name, ...options, ...(name in MEMORY ? ['--memory', `${MEMORY[name]}`] : []));
   return { ...step, command: [...step.command, ...BESIDE_THE_TESTS] };
 }
 

@@ -115,5 +115,5 @@ const simulation: ModelSimulation = modelSimulation('model:workflow-crashes', (r
   'a step that crashes is parked',
 ]);
 
-/** The simulation that `troupe sim model:workflow-crashes` runs. */
+/** The simulation that `troupe sim model:workflow-crashes --memory 4096` runs. A full history has 128 MiB. */
 export default simulation;

@@ -67,9 +67,13 @@ export async function prepareDirectories(site: Site): Promise<void> {
     const hasFault = expected === 'created' && !run.oneIn(3, 'no fault');
     if (hasFault) process.fault = drawFault(run, { rename: 3, syncDirectory: 3, remove: 2 });
     site.note('a directory is prepared', { other, ...start, fault: process.fault });
+    // A power loss can bring back another service's marker, if the one that replaced it was never synced.
+    const mayLoseMarker = process.fault?.kind === 'power loss' && drive.unsynced.includes(`/data/${MARKER}`);
     const outcome = await process.attempt(() => open(site, process, start));
     if (hasFault && process.fault === undefined) {
-      run.expect('whether the start can be repeated', /created|opened/.test(await predict(drive, start)), true);
+      const next = await predict(drive, start);
+      if (!mayLoseMarker || next !== CODES.foreign)
+        run.expect('whether the start can be repeated', /created|opened/.test(next), true);
       continue;
     }
     run.expect('the start', outcome.value ?? resultOf(outcome), expected);
