@@ -15,8 +15,11 @@ const CONNECTION = { host: SERVER, user: 'app', database: 'app' };
 const CONDITIONS = ['a job commits with a transaction', 'a failover undoes a commit'] as const;
 const [COMMITTED, UNDONE] = CONDITIONS;
 
-/** A failover loses only a commit that no client knows of, because the properties rest on the others. */
-const CLEAN_UP = /DELETE FROM \S+_staged/;
+/**
+ * A failover loses only a commit that no client knows of, because the properties rest on the others. An entity's save can
+ * also delete staged rows, but it does so with a join, which this does not match.
+ */
+const CLEAN_UP = /DELETE FROM \S+_staged WHERE/;
 const FAILOVERS_MAX = 2;
 /** The last answer of the old server can arrive after the processes have found the new one. */
 const LATE_ANSWER_MAX = 4_000;
