@@ -212,9 +212,11 @@ class StackClient implements Client<AnyOperations> {
       this.#health.onSuccess();
     } else {
       const text = `${options.label} in '${process}': ${result.code}: ${result.message}`;
+      const mayFail = [result.code, `${name} ${result.code}`].some((each) =>
+        this.#workload.plannedErrors?.includes(each),
+      );
       // A call that continues another, such as the renewal of a lock, cannot outlive its process.
-      if (draining !== undefined && !isSameProcess && !this.#workload.plannedErrors?.includes(result.code))
-        world.observed.failedAsPlanned ??= text;
+      if (draining !== undefined && !isSameProcess && !mayFail) world.observed.failedAsPlanned ??= text;
       await this.#onFailure(process, text, result);
     }
     return result;

@@ -17,7 +17,7 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly repairsOlderCopy?: boolean;
   /** A call that needs a quorum and is part of no history. Absent if the service needs all of its processes. */
   readonly probe?: readonly [operation: keyof Operations & string, argument: unknown];
-  /** The codes with which a call may fail during a rolling restart. */
+  /** The codes with which a call may fail during a rolling restart. `'backup CODE'` allows one for that operation only. */
   readonly plannedErrors?: readonly string[];
   /** Whether the service can keep its data in one local store, without members. */
   readonly canBeLocal?: boolean;

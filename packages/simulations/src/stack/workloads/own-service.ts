@@ -50,8 +50,8 @@ const memberOf = (key: string): string => THREE[Number(key.at(-1))] as string;
 export const ownServiceWorkload = defineWorkload({
   name: 'own service',
   processes: THREE,
-  // A put is not idempotent, and needs the member that has its key.
-  plannedErrors: ['TROUPE_SERVICE_OUTCOME_UNKNOWN'],
+  // A put is not idempotent, and needs the member that has its key. A backup needs every member.
+  plannedErrors: ['TROUPE_SERVICE_OUTCOME_UNKNOWN', 'backup TROUPE_SERVICE_UNAVAILABLE'],
   start: (system, placement): Promise<ShardsCaller['handle']> => Shards.start(system, placement),
   attach: (ctx) => Shards.attach(ctx),
   operations: {
