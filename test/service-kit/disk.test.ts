@@ -54,6 +54,19 @@ it('reads values back exactly, from records and from a compacted log', async () 
   for (const key of ['compacted', 'recent']) expect(await handle.request({ kind: 'get', key })).toStrictEqual(odd);
 });
 
+it('restores each record of a backup once, whatever their sizes', async () => {
+  const { system, directory, options } = await setUp();
+  const storage = { directory: join(directory, 'new'), restore: join(directory, 'backup') };
+  const keys = [1, 2, 300_000, 3, 300_001, 4, 700_000, 5, 6].map((length) => 'k'.repeat(length));
+  {
+    await using handle = await Counting.start(system, options);
+    for (const key of keys) await handle.request({ kind: 'put', key, value: 1 });
+    await handle.backup(storage.restore);
+  }
+  await using handle = await Counting.start(system, { ...options, storage });
+  for (const key of keys) expect(await handle.request({ kind: 'get', key })).toBe(1);
+});
+
 it('raises the counters of every member once when it restores a backup', async () => {
   const { system, directory } = await setUp();
   const [nodes, restore] = [{ a: 'main', b: 'main' }, join(directory, 'backup')];

@@ -11,15 +11,23 @@ import type { StoreLocation } from '../volumes/location.ts';
 
 export type CopyRequest = { readonly kind: 'copy'; readonly id: string } & (
   | { readonly step: 'pause' | 'resume' | 'end' }
-  | { readonly step: 'page'; readonly entry: number; readonly offset: number }
+  | { readonly step: 'page'; readonly entry: number; readonly offset: number; readonly batches?: true }
 );
 
 type Outcome = 'done' | 'lost' | 'in-memory' | 'reopening';
 
-/** A page has part of one log entry, and is null after the last entry. */
+/**
+ * A page has part of one log entry, and is null after the last entry. On request, it also has the whole entries that follow
+ * and fit. Releases before 0.5 neither request nor send those.
+ */
 export type CopyReply =
   | { readonly kind: 'troupe/copy'; readonly outcome: Outcome }
-  | { readonly kind: 'troupe/copy'; readonly outcome: 'page'; readonly data: Uint8Array | null };
+  | {
+      readonly kind: 'troupe/copy';
+      readonly outcome: 'page';
+      readonly data: Uint8Array | null;
+      readonly following?: readonly Uint8Array[];
+    };
 
 /** The copier of each running member, by the location object in its options. */
 export const copiers: WeakMap<StoreLocation, Copier> = new WeakMap();
@@ -53,6 +61,18 @@ class LogCopy {
     if (position >= this.#count) return null;
     if (position >= this.#from + this.#entries.length) this.#read(position, PAGE_BYTES);
     return this.#entries[position - this.#from];
+  }
+
+  /** Returns copies of the entries after a position that are in memory, with fewer than `bytes` in total. */
+  following(position: number, bytes: number): Uint8Array[] {
+    const found: Uint8Array[] = [];
+    for (let at = position + 1 - this.#from, left = bytes; at < this.#entries.length; at++) {
+      const entry = this.#entries[at] as Uint8Array;
+      left -= entry.length;
+      if (left <= 0) break;
+      found.push(new Uint8Array(entry));
+    }
+    return found;
   }
 
   /** Reads all remaining entries. */
@@ -97,8 +117,10 @@ export class Copier {
     if (request.step === 'page') {
       const entry = this.#entry(request.entry);
       if (entry === undefined) return reply('lost');
-      const data = entry?.subarray(request.offset, request.offset + PAGE_BYTES);
-      return { kind: 'troupe/copy', outcome: 'page', data: data === undefined ? null : new Uint8Array(data) };
+      if (entry === null) return { kind: 'troupe/copy', outcome: 'page', data: null };
+      const data = new Uint8Array(entry.subarray(request.offset, request.offset + PAGE_BYTES));
+      const following = request.batches ? this.#copy.following(request.entry, PAGE_BYTES - data.length) : [];
+      return { kind: 'troupe/copy', outcome: 'page', data, following };
     }
     this.#resume();
     if (request.step === 'end') this.#copy = undefined;

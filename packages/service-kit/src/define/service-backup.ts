@@ -63,14 +63,20 @@ export async function* pagesOf(
     await Promise.all(ids.map((id) => ask(id, { ...copy, step: 'resume' })));
     for (const id of ids)
       for (let entry = 0, pieces: Uint8Array[] = []; ; ) {
-        const reply = await ask(id, { ...copy, step: 'page', entry, offset: pieces.length * PAGE_BYTES });
-        const data = reply.outcome === 'page' ? reply.data : null;
-        run.copied(data?.length ?? 0);
+        const reply = await ask(id, {
+          ...copy,
+          step: 'page',
+          entry,
+          offset: pieces.length * PAGE_BYTES,
+          batches: true,
+        });
+        const { data, following = [] } = reply.outcome === 'page' ? reply : { data: null };
+        run.copied(following.reduce((bytes, { length }) => bytes + length, data?.length ?? 0));
         if (data === null) break;
         pieces.push(data);
         if (data.length === PAGE_BYTES) continue;
-        yield [id, Buffer.concat(pieces)];
-        [entry, pieces] = [entry + 1, []];
+        for (const whole of [Buffer.concat(pieces), ...following]) yield [id, whole];
+        [entry, pieces] = [entry + 1 + following.length, []];
       }
   } finally {
     for (const id of ids) ask(id, { ...copy, step: 'end' }, { timeout: 1_000 }).catch(() => {});
