@@ -67,6 +67,15 @@ it('reaches a worker that was removed and added again, without a failed call', {
   }),
 );
 
+it('sends no call to a worker that has used up its restarts', { timeout: 60_000 }, () =>
+  simulate({ store: 'database', nodes: { c: [{ name: 'n1', restarts: 0 }, { name: 'n2' }] } }, async (world) => {
+    expect(await failures(world, 'a')).toEqual([]);
+    await world.call('c', ({ system }) => system.kill('n1'));
+    await world.sleep(1_000);
+    expect(await failures(world, 'a')).toEqual([]);
+  }),
+);
+
 describe('no shard moves', { timeout: 60_000 }, () => {
   const restartBroker = (downFor: number) => (world: World) => {
     world.broker.stop();

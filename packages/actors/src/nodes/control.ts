@@ -211,7 +211,7 @@ export class Control {
     const { nodes } = this.kernel;
     if (nodes.isClosed) return systemStopped();
     const name = nodes.nameOf(node);
-    if (node === nodes.leaving || nodes.reason(node) === REMOVED)
+    if (node === nodes.leaving || nodes.wasRemoved(node))
       return actorError('TROUPE_NODE_DOWN', `Node ${name} was removed, or is being removed, by system.removeNode.`, {
         node: name,
         isGone: true,

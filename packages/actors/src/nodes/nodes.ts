@@ -85,6 +85,11 @@ export class Nodes {
     return this.states[index] === 'gone';
   }
 
+  /** Whether `system.removeNode` has ended the node. */
+  wasRemoved(index: number): boolean {
+    return this.reasons[index] === REMOVED;
+  }
+
   /** Returns the nodes that are permanently down, with the reasons, for node incarnations that start later. */
   gone(): { readonly node: number; readonly reason: string }[] {
     return this.reasons.flatMap((reason, node) =>

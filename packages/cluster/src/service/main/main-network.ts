@@ -153,10 +153,11 @@ class MainNetwork implements actors.ClusterConnection {
       },
       onNodeDown: (index, isFinal) => {
         if (kernel.nodes.isRemote(index)) return;
-        // An announcement could overtake the last replies of a worker that is removed.
         if (isFinal) lastLives.set(index, kernel.nodes.life(index));
-        // Until a slow restart has finished, clients would repeat the call that ended the thread on other processes.
-        else this.membership?.announce({ exited: [index, kernel.nodes.life(index)] });
+        // An announcement could overtake the last replies of a worker that is removed.
+        if (kernel.nodes.wasRemoved(index)) return;
+        // Otherwise peers would keep calling the thread, and would repeat the call that ended it on other processes.
+        this.membership?.announce({ exited: [index, kernel.nodes.life(index)] });
       },
     });
   }
