@@ -12,7 +12,7 @@ type World = ProcessWorld<Stores>;
 const processes = ['a', 'b', 'c'] as const;
 const ALL = { r: 3, level: 'read-your-writes' } as const;
 
-async function open(process: string, listed: readonly string[] = processes): Promise<DhtStore> {
+async function open(process: string, listed: readonly string[] = processes, options = {}): Promise<DhtStore> {
   const system = await createSystem({
     defaults: '0.4',
     cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process }),
@@ -22,6 +22,7 @@ async function open(process: string, listed: readonly string[] = processes): Pro
     partitions: 4,
     strongPrefixes: ['!'],
     storage: { directory: 'data' },
+    ...options,
   });
 }
 
@@ -117,3 +118,24 @@ it('founds a store with more members than voters, and refills one of them only a
     expect(await settled()).toEqual({ refilled: ['h'], lostPartitions: [] });
   });
 }, 120_000);
+
+it.each([
+  ['b', 3_000],
+  ['b', 20_000],
+  ['d', 3_000],
+  ['d', 20_000],
+] as const)('takes back the idle member %s, which was removed while it was cut off for %i ms', async (id, ticks) => {
+  // Anti-entropy would also bring the new ring.
+  const quiet = ({ name }: { name: string }) => open(name, processes, { antiEntropyInterval: 3_600_000 });
+  const setup = { processes: replicas(['a', 'b', 'c', 'd'], quiet), safetyTicks: 120_000, seed: 1 };
+  await simulateProcesses(setup, async (world) => {
+    await allUp(world);
+    await world.sleep(5_000);
+    // The cluster's view cannot change without JetStream.
+    world.broker.setJetStream(false);
+    world.partition([id], ticks);
+    await Promise.all([world.call('a', (store) => store.remove(id)), world.sleep(ticks + 10_000)]);
+    const { members } = await world.call('a', (store) => store.status());
+    expect(members.get(id)).toMatchObject({ role: 'active' });
+  });
+});

@@ -1,7 +1,8 @@
 /** A store across processes. Each process has a controller, which looks after that process's member only. */
 import type { Cluster } from '@troupe/actors';
-import { clientHost } from '@troupe/service-kit';
+import { clientHost, watchMembers } from '@troupe/service-kit';
 import { isLeaving, type Ring } from '../index.ts';
+import { groupName } from './actors.ts';
 import type { Reconciled } from './control-group.ts';
 import type { Deployment, DeploymentOwner } from './deployment.ts';
 import { dhtError } from './errors.ts';
@@ -44,8 +45,10 @@ export class ProcessDeployment implements Deployment {
   }
 
   async beginReconciling(isReopened: boolean): Promise<void> {
-    const { system, reconciler } = this.#owner;
+    const { system, settings, reconciler } = this.#owner;
     this.#owner.onClose((system.cluster as Cluster).watch(() => reconciler.request()));
+    // A process that regains contact may have been removed meanwhile, even if the view has not changed.
+    this.#owner.onClose(watchMembers(clientHost(system), groupName(settings.name), () => reconciler.request()));
     // The first reconciliation adds a new process's member to the ring. After a full stop it has no quorum.
     reconciler.request();
     await (isReopened ? Promise.race([reconciler.idle, clientHost(system).sleep(QUORUM_WAIT)]) : reconciler.idle);
