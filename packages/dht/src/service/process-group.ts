@@ -107,6 +107,8 @@ export class ProcessGroup {
     const { self } = this.#own;
     const { name: store, firstRing } = this.#settings;
     let ring = await this.ring();
+    // This retires a member whose leave has just finished, which must not be mistaken for a removed one.
+    onRing(ring);
     if (isServing() && findMember(activeMembers(ring), self) === undefined) {
       if (this.#wasMember)
         this.#host.log.warn(
