@@ -1,4 +1,4 @@
-/** `npm run test:release`: runs every step in its full form. The simulations run beside the other steps. */
+/** `npm run test:release`: runs every step in its full form. The simulations run beside the tests. */
 import { rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -60,11 +60,15 @@ else {
   const background = steps.filter((step) => step.isBackground).values();
   await Promise.all([
     runAll(
-      steps.filter((step) => !step.isBackground),
+      steps.filter((step) => !step.isBackground && !step.runsAlone),
       runStep,
     ),
     ...Array.from({ length: availableParallelism() }, () => runAll(background, runHeld)),
   ]);
+  await runAll(
+    steps.filter((step) => step.runsAlone),
+    runStep,
+  );
   printSummary(tallies, 'Run the command again to repeat only those steps.');
 }
 

@@ -103,7 +103,9 @@ describe('the steps of CI', () => {
   it('have no short form in a release', () => {
     const steps = releaseSteps();
     const args = steps.flatMap(({ command }) => command);
-    expect(args).toEqual(expect.arrayContaining([...listTests('long'), 'test', 'test:integration', 'test:toolchains']));
+    expect(args).toEqual(
+      expect.arrayContaining([...listTests('long', 'integration'), 'test', 'test:integration', 'test:toolchains']),
+    );
     expect(args.filter((argument) => /^--(tags-filter|max-states|first|orders)/.test(argument))).toEqual([]);
     expect(steps.filter(({ env }) => env?.['TROUPE_LONG'] === 'short')).toEqual([]);
     expect(new Set(steps.map(({ name }) => name)).size).toBe(steps.length);

@@ -31,6 +31,8 @@ export interface Step {
   readonly tests?: readonly string[];
   /** Runs the step at a low priority, so that it uses the CPU time that other steps leave idle. */
   readonly isBackground?: boolean;
+  /** In a release, the step runs after all others have finished. */
+  readonly runsAlone?: boolean;
   /** Returns the results of a step that runs several tests. */
   readonly count?: () => Tally;
 }

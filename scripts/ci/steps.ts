@@ -57,7 +57,7 @@ export function planSteps(share: number, hasNats: boolean = hasNatsServer()): Pl
 const RELEASE_STEP_SECONDS = 12 * 3_600;
 
 /**
- * Returns the steps of `npm run test:release`. Each long file is a step, so that an interruption loses little.
+ * Returns the steps of `npm run test:release`. They are small, so that an interruption loses little.
  *
  * @param seeds the seeds of each simulation. By default, the most that CI would run in search of a rare condition.
  */
@@ -83,9 +83,15 @@ export function releaseSteps(seeds?: number): Step[] {
   const programs = [
     MAIN_JOB,
     ...exampleSteps({}).map(skipping(hasNatsServer())),
-    script('benchmarks', 'bench', '--', '--quick'),
     script('known mutations', 'sim:mutants', '--', '--file', 'scripts/sim-mutants/known.json'),
   ];
+  const benchmarks = suiteSteps((suites) =>
+    suites.map((suite) => ({ ...script(`benchmark: ${suite}`, 'bench', '--', suite, '--quick'), runsAlone: true })),
+  );
+  const integration = shares.map((share) => {
+    const tests = listTests('integration').filter((_, index) => index % SHARES === share - 1);
+    return { ...testStep(`integration tests ${share}/${SHARES}`, ['test:integration', ...tests], FULL), tests };
+  });
   const simulations = [
     ...serviceSteps(),
     ...[...IN_ONE_THREAD, ...BY_SERVICE, ...simulationFiles()].map(simulate),
@@ -95,11 +101,11 @@ export function releaseSteps(seeds?: number): Step[] {
     ...checkSteps(),
     script('build', 'build', '--', '--lint-all'),
     testStep('tests', ['test'], FULL),
-    { ...testStep('integration tests', ['test:integration'], FULL), tests: listTests('integration') },
+    ...integration,
     ...listTests('long').map((path) => ({ ...testStep(`long: ${path}`, ['test:long', path], FULL), tests: [path] })),
     testStep('toolchains', ['test:toolchains'], FULL),
     ...previousRelease.map((step) => ({ ...step, tests: [RELEASED_TESTS] })),
-    ...[...programs, ...simulations.map(inBackground)].map((step) => ({ ...step, tests: [] })),
+    ...[...programs, ...simulations.map(inBackground), ...benchmarks].map((step) => ({ ...step, tests: [] })),
   ].map((step) => ({ ...step, timeoutSeconds: RELEASE_STEP_SECONDS }));
 }
 
@@ -304,11 +310,16 @@ function benchmarkSteps(): Step[] {
     command: ['npm', 'run', 'bench', '--', ...suites, ...options, `${REPORTS}/${name.replace(': ', '-')}.json`],
     timeoutSeconds: 240 + 60 * suites.length,
   });
-  return listedSteps('benchmarks', ['node', 'benchmarks/run.ts', '--list'], (listed) => {
-    const suites = listed.match(/(?<=^suite )\S+/gm) ?? [];
+  return suiteSteps((suites) => {
     const groups = Map.groupBy(suites, (suite) => NEED_NATS.find((name) => name === `benchmark: ${suite}`));
     return [...groups].map(([name = 'benchmarks', group]) => step(name, group));
   });
+}
+
+function suiteSteps(stepsOf: (suites: readonly string[]) => Step[]): Step[] {
+  return listedSteps('benchmarks', ['node', 'benchmarks/run.ts', '--list'], (listed) =>
+    stepsOf(listed.match(/(?<=^suite )\S+/gm) ?? []),
+  );
 }
 
 const LISTING_SECONDS = 60;
