@@ -168,7 +168,17 @@ function settle(victim: Victim): void {
     victim.reader.resume();
     victim.reader.drain(1000, victim.sink);
   }
-  if (victim.reader instanceof RedeliveringReader) for (const position of victim.held) victim.reader.release(position);
+  const { reader, writer } = victim;
+  if (!(reader instanceof RedeliveringReader)) return;
+  for (const position of victim.held) reader.release(position);
+  if (reader.counters.strays === 0) return;
+  // Once corruption has moved the head past a held frame, the reader's count of held frames is too high. A second
+  // corrupted frame then keeps its space until later frames push it to the spill area.
+  for (let i = 0; i < victim.bytes.length / 8 && writer.freeBytes < victim.bytes.length; i++) {
+    writer.write(1, 0, 0, 0, 0, 0, i, undefined);
+    writer.flush();
+    reader.drain(1000, victim.sink);
+  }
 }
 
 it(`rejects and counts ${frameCount} arbitrarily corrupted frames without throwing`, {
