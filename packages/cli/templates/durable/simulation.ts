@@ -1,4 +1,5 @@
-/** The shop is killed and loses power while a customer orders. To see a failure, remove the `requestId`. */
+/** The shop is killed and loses power while a customer orders. To see a failure, remove `{ requestId }`. */
+import { setTimeout } from 'node:timers/promises';
 import { createSystem, isTroupeError } from 'troupe';
 import { start } from 'troupe/durable';
 import { defineProcessSimulation, NO_BROKER_FAULTS } from 'troupe/sim';
@@ -13,7 +14,11 @@ export default defineProcessSimulation({
       const system = await createSystem({ defaults: '0.4' });
       const app = await start(system, { ...shop, storage: { directory: 'data' } });
       app.queues.consume(Receipts, ({ payload }) => void observed.receipts.add(payload.order));
-      return system.entity(Cart, 'ann');
+      return async (requestId: string): Promise<string> => {
+        const order = await system.entity(Cart, 'ann').ask.checkOut(undefined, { requestId });
+        await setTimeout(20); // a slow response: a crash here keeps the order, but the customer gets no reply
+        return order;
+      };
     },
   },
   faults: { processes: { gapMax: 500, lengthMax: 500 }, broker: NO_BROKER_FAULTS },
@@ -23,7 +28,7 @@ export default defineProcessSimulation({
     while (!world.isHealed || orders.length === 0) {
       const requestId = `checkout-${orders.length}`;
       try {
-        orders.push(await world.call('shop', (cart) => cart.ask.checkOut(undefined, { requestId })));
+        orders.push(await world.call('shop', (checkOut) => checkOut(requestId)));
       } catch (error) {
         if (!isTroupeError(error)) throw error; // otherwise, the next round repeats the call
         await world.sleep(100);
