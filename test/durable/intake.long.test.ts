@@ -11,7 +11,7 @@ import { postgres } from 'troupe/postgres';
 import type { Queues, Subscription } from 'troupe/queue';
 import * as queue from 'troupe/queue';
 import { instrument } from 'troupe/telemetry';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { until } from '../until.ts';
@@ -273,6 +273,52 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
       code: 'TROUPE_WORKFLOW_ID_CONFLICT',
     });
     expect(await worker.workflows.run(Double, 1, { id: 'last', timeout: 60_000 })).toBe(2);
+  });
+
+  it('rejects a conflicting begin if a host takes the staged one during the call', async () => {
+    await using web = await join('taken', 'client');
+    await web.workflows.begin(Double, 1, { id: 'x' });
+    const held = Promise.withResolvers<() => void>();
+    const { query } = pg.Client.prototype;
+    const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (this: pg.Client, ...args) {
+      const send = () => Reflect.apply(query, this, args);
+      if (!/INSERT INTO \S*taken_staged/.test(JSON.stringify(args[0]))) return send();
+      spy.mockRestore();
+      return new Promise((resolve) => held.resolve(() => resolve(send())));
+    });
+    onTestFinished(() => spy.mockRestore());
+    const second = web.workflows.begin(Double, 2, { id: 'x', timeout: 60_000 }).catch(({ code }) => code);
+    const release = await held.promise;
+    await using worker = await join('taken', 'host');
+    expect(await worker.workflows.result(Double, 'x').finally(release)).toBe(2);
+    expect(await second).toBe('TROUPE_WORKFLOW_ID_CONFLICT');
+    expect((await sql.query('TABLE taken_staged')).rows).toEqual([]);
+  });
+
+  it('compares a begin with one that a host took but did not handle before it stopped', async () => {
+    await using web = await join('unhandled', 'client');
+    await web.workflows.begin(Double, 1, { id: 'x' });
+    const [{ message }] = (await sql.query('DELETE FROM unhandled_staged RETURNING message')).rows;
+    const begin = encodeValue('payload', (decodeSaved(new Uint8Array(message)) as StagedMessage)[3]);
+    const run = ['workflow:Double', 'x'] as const;
+    const record = encodeRecord(run[0], {
+      version: 1,
+      state: new Uint8Array(),
+      reminders: [],
+      requests: [],
+      extras: { expiresAt: 1, inbox: [['', 'begin', 0, 0, begin, undefined]] },
+    });
+    await sql.query('INSERT INTO unhandled VALUES ($1, $2, $3, $4, 1)', [
+      ...run.map((text) => Buffer.from(text, 'utf16le').swap16()),
+      shardOfId(run.join('/')),
+      Buffer.from(record),
+    ]);
+    await expect(web.workflows.begin(Double, 2, { id: 'x' })).rejects.toMatchObject({
+      code: 'TROUPE_WORKFLOW_ID_CONFLICT',
+    });
+    expect(await web.workflows.begin(Double, 1, { id: 'x' })).toBe('x');
+    await using worker = await join('unhandled', 'host');
+    expect(await worker.workflows.result(Double, 'x')).toBe(2);
   });
 
   it('stays within its concurrency when quick handlers become slow, and returns the other messages', async () => {

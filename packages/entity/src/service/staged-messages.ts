@@ -8,7 +8,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { type ClientOwner, clientHost, createError, limitedCall, type RequestOptions } from '@troupe/service-kit';
 import { RANGE_BYTES } from '../data/collection.ts';
-import { decodeRecord } from '../data/record.ts';
+import { decodeRecord, endOf } from '../data/record.ts';
 import { messageOfStaged, type StagedMessage, stagedRow, type Tell } from '../data/staged-message.ts';
 import { tooLarge } from '../data/values.ts';
 import { mustBeKey } from '../definition/ref.ts';
@@ -37,7 +37,7 @@ interface SavedEntity {
 interface RepeatChecks {
   /** Resolves with whether the entity has already applied the message. */
   saved(entity: SavedEntity): Promise<boolean>;
-  /** @param payload That of a message which is still waiting for a host. */
+  /** @param payload That of a message which is still staged, or in the entity's inbox. */
   staged(payload: unknown): void;
 }
 
@@ -106,36 +106,45 @@ export async function askOrStage(
   });
   if (asked?.value) return;
   const row = rowOf(owner, tell);
-  const isApplied = await limitedCall(host, `'${kind}'`, limits, async () => {
-    const saved = checks && (await readSaved(kernel, tell));
-    return saved !== undefined && (await checks?.saved(saved));
-  });
-  if (isApplied) return;
-  const earlier = await callStaging(kernel, namespace, checks ? 'insertFirst' : 'insert', row).catch(
-    (cause: unknown) => {
-      if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER')) throw cause;
-      const text = `'${kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
-      throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type, key }, cause);
-    },
-  );
-  if (earlier) checks?.staged(messageOfStaged(decodeOn(kernel, namespace, earlier) as StagedMessage));
+  const unconfirmed = (cause: unknown): never => {
+    if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER')) throw cause;
+    const text = `'${kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
+    throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type, key }, cause);
+  };
+  if (checks === undefined) return await callStaging(kernel, namespace, 'insert', row).catch(unconfirmed);
+  // A host can move an earlier message from the staging table to the record between the check and the insert.
+  for (;;) {
+    const expected = await limitedCall(host, `'${kind}'`, limits, () => checkRecord(kernel, tell, checks));
+    if (expected === 'accepted') return;
+    const found = await callStaging(kernel, namespace, 'insertFirst', row, key, expected).catch(unconfirmed);
+    if (found === undefined) return;
+    if (found !== 'changed') return checks.staged(messageOfStaged(decodeOn(kernel, namespace, found) as StagedMessage));
+  }
 }
 
-async function readSaved(kernel: BareKernel, { type, key }: EntityId): Promise<SavedEntity | undefined> {
+/**
+ * Resolves with 'accepted' if the saved entity has applied the message, or has it in its inbox. Otherwise it resolves with
+ * the end of the record.
+ *
+ * @throws (rejects) the errors of `checks`
+ */
+async function checkRecord(kernel: BareKernel, tell: Tell, checks: RepeatChecks): Promise<'accepted' | Uint8Array> {
+  const { type, key, kind } = tell;
   const { coordinator } = routerFor(kernel, type);
   const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, namespaceOf(type), bytes);
-  const [record] = (await coordinator.call(0, { op: 'entity-load', ids: [{ type, key }] })) as [Uint8Array | undefined];
-  const state = record && decodeRecord(type, record).state;
-  if (!state?.length) return undefined;
-  return {
-    state: decode(state),
-    async range(prefix, after) {
-      const start = after === undefined ? prefix : `${after}\0`;
-      const range = { type, key, start, end: `${prefix}\uffff`, limit: SAVED_PAGE.value, bytes: RANGE_BYTES };
-      const items = (await coordinator.call(0, { op: 'entity-items', range })) as Item[];
-      return items.map(([item, value]) => [item, decode(value)]);
-    },
+  const range: SavedEntity['range'] = async (prefix, after) => {
+    const start = after === undefined ? prefix : `${after}\0`;
+    const page = { type, key, start, end: `${prefix}\uffff`, limit: SAVED_PAGE.value, bytes: RANGE_BYTES };
+    const items = (await coordinator.call(0, { op: 'entity-items', range: page })) as Item[];
+    return items.map(([item, value]) => [item, decode(value)]);
   };
+  const [record] = (await coordinator.call(0, { op: 'entity-load', ids: [{ type, key }] })) as [Uint8Array | undefined];
+  const saved = record && decodeRecord(type, record);
+  if (saved?.state.length && (await checks.saved({ state: decode(saved.state), range }))) return 'accepted';
+  const waiting = saved?.extras?.inbox?.find((message) => message[1] === kind);
+  if (waiting === undefined) return endOf(record);
+  checks.staged(decode(waiting[4]));
+  return 'accepted';
 }
 
 function rowOf(owner: ClientOwner, tell: Tell): NewStagedRow {

@@ -78,8 +78,13 @@ export interface Staging extends StagedRows {
   intake?: Intake;
   /** Commits a row on the store's own connection. */
   insert(row: NewStagedRow): Promise<void>;
-  /** Like `insert`, unless a message of this kind is staged for the same entity. It then resolves with that message. */
-  insertFirst(row: NewStagedRow): Promise<Uint8Array | undefined>;
+  /**
+   * Like `insert`, unless a message of this kind is staged for the same entity. It then resolves with that message.
+   * It also inserts nothing if the entity's record has changed, because the entity may have taken such a message.
+   *
+   * @param expected The result of `endOf` for the record that the caller has checked.
+   */
+  insertFirst(row: NewStagedRow, key: string, expected: Uint8Array): Promise<Uint8Array | 'changed' | undefined>;
   /** Resolves with those of the entity types that have committed messages. */
   pending(types: readonly string[]): Promise<string[]>;
   /** Resolves with the positions of each entity's messages, or of all for undefined. Without any, `first` is the greater. */
@@ -112,17 +117,23 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
     async insert(row) {
       await query(`INSERT INTO ${table} (type, random, message) VALUES ($1, $2, $3) RETURNING ${DURABLY}`, ...row);
     },
-    async insertFirst([type, random, message]) {
+    async insertFirst([type, random, message], key, expected) {
       const [digest, start] = [DIGEST_LENGTH, random.indexOf('.') + 1].map((end) => quoted(random.slice(0, end)));
+      type Found = { earlier: Buffer | null; changed: boolean };
       // The query is a separate statement, so that its snapshot is taken after the wait for the lock.
-      const [earlier] = await query<{ message: Buffer }>(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+      const [found] = await query<Found>(`SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
         SELECT pg_advisory_xact_lock(hashtext(${quoted(table + type)}), hashtext(${digest})), ${DURABLY};
-        WITH earlier AS (SELECT message FROM ${table} WHERE type = ${quoted(type)}
-            AND (random = ${digest} OR starts_with(random, ${start})) ORDER BY position LIMIT 1),
+        WITH found AS (SELECT
+            (SELECT message FROM ${table} WHERE type = ${quoted(type)}
+              AND (random = ${digest} OR starts_with(random, ${start})) ORDER BY position LIMIT 1) AS earlier,
+            coalesce((SELECT substring(record FROM octet_length(record) + 1 - ${Math.max(expected.length, 1)})
+              FROM "${prefix}" WHERE type = ${bytes(textBytes(type))} AND key = ${bytes(textBytes(key))}), '')
+              <> ${bytes(expected)} AS changed),
           added AS (INSERT INTO ${table} (type, random, message)
-            SELECT ${quoted(type)}, ${quoted(random)}, ${bytes(message)} WHERE NOT EXISTS (TABLE earlier))
-        TABLE earlier`);
-      return earlier && new Uint8Array(earlier.message);
+            SELECT ${quoted(type)}, ${quoted(random)}, ${bytes(message)} FROM found WHERE earlier IS NULL AND NOT changed)
+        TABLE found`);
+      if (found?.changed) return 'changed';
+      return found?.earlier ? new Uint8Array(found.earlier) : undefined;
     },
     async pending(types) {
       const text = `SELECT type, ${SERVER} AS server FROM (SELECT) AS always LEFT JOIN unnest($1::text[]) AS wanted (type)
