@@ -10,15 +10,15 @@ import { TokenFloor } from './tokens.ts';
 const TTL = 900;
 const DENIED = lockError('TROUPE_LOCK_ACCESS_DENIED', 'The password is wrong.');
 
-/** Answers after a millisecond. */
 class Server implements LockServer {
   table = lockTable.create();
+  delay = 1;
   error: Error | undefined;
 
   execute: LockServer['execute'] = (command, done) => {
     const at = { index: 1, time: Date.now() } as Parameters<typeof lockTable.apply>[2];
     const { error } = this;
-    setTimeout(done, 1, error ? { kind: 'failed', error } : lockTable.apply(this.table, command, at));
+    setTimeout(done, this.delay, error ? { kind: 'failed', error } : lockTable.apply(this.table, command, at));
   };
 }
 
@@ -49,7 +49,13 @@ function setUp(count: number) {
     vi.advanceTimersByTime(10);
     return { lease, ...listener };
   };
-  return { servers, lock, warn };
+  const info = () => {
+    const done = vi.fn();
+    backend.info('k', done);
+    vi.advanceTimersByTime(100);
+    return done.mock.calls[0]?.[0];
+  };
+  return { servers, lock, info, warn };
 }
 
 describe.each([1, 3])('a lease on %i servers', (count) => {
@@ -101,4 +107,28 @@ it('keeps a quorum lock through a rolling restart, and leaves nothing behind', (
   expect(lease.check()).toBe(true);
   lease.release(() => {});
   expect(servers.map(({ table }) => table.queues.size)).toEqual([0, 0, 0]);
+});
+
+describe.each([0, 20])('info, if the server outside the granting majority has the counter %i', (counter) => {
+  function setUpCounters(delay: number) {
+    const { servers, lock, info } = setUp(3);
+    const [first, second, outside] = servers as [Server, Server, Server];
+    for (const server of servers) server.table.lastToken = server === outside ? counter : 10;
+    outside.delay = delay;
+    const { token } = lock().lease;
+    outside.delay = 1;
+    return { first, second, token, info };
+  }
+
+  it("reports the holder's token if that server answers it before a granting one", () => {
+    const { first, second, token, info } = setUpCounters(TTL);
+    [first.delay, second.delay] = [2, 3];
+    expect(info()).toMatchObject({ kind: 'holder', token });
+  });
+
+  it("reports the holder's token while a granting server is down", () => {
+    const { second, token, info } = setUpCounters(2);
+    second.error = new Error('down');
+    expect(info()).toMatchObject({ kind: 'holder', token });
+  });
 });

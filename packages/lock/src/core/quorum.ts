@@ -3,13 +3,24 @@
  *
  * Each server has its own token counter. A grant takes the highest token that its majority returned, and stores it on
  * that same majority before the caller sees it. The next majority shares a server with this one, so its token is
- * higher. The second round is skipped if the tokens were equal.
+ * higher. The second round is skipped if the tokens were equal. A server that grants later is also given that token.
  *
  * A renewal puts the claim back on servers that have lost it, so a lock survives a rolling restart.
  *
  * There is no queue, because the servers could order the claims differently. Waiting claims poll with backoff.
  */
-import type { Absent, Busy, Claim, Done, Failed, Granted, LockBackend, LockScheduler, Ticket } from './backend.ts';
+import type {
+  Absent,
+  Busy,
+  Claim,
+  Done,
+  Failed,
+  Granted,
+  Holder,
+  LockBackend,
+  LockScheduler,
+  Ticket,
+} from './backend.ts';
 import { isPermanent } from './errors.ts';
 import { backoff } from './retry.ts';
 import { LOCK_RULES, type LockRules } from './rules.ts';
@@ -40,6 +51,10 @@ const ABSENT: Absent = { kind: 'absent' };
 
 /** Returns the position of a server's token counter, from its answer to `acquire`. */
 const counterOf = (answer: LockResult): number => (answer as Granted).token ?? (answer as Busy).issued ?? 0;
+
+/** Servers agree if their answers have the same name. One that granted late may still have its own token for a holder. */
+const nameOf = (answer: LockResult): string =>
+  answer.kind === 'holder' ? `${answer.token} ${answer.details}` : answer.kind;
 
 /** Returns a backend that stays available while a majority of the servers answers. */
 export function quorumBackend(options: QuorumOptions): LockBackend {
@@ -91,7 +106,6 @@ class Quorum {
   /** Returns the answer of a majority, if there is one. */
   agreed({ answers }: Round): LockResult | undefined {
     const all = [...answers.values()];
-    const nameOf = (answer: LockResult): string => (answer.kind === 'holder' ? answer.details : answer.kind);
     return all.find((one) => all.filter((other) => nameOf(other) === nameOf(one)).length >= this.majority);
   }
 
@@ -112,15 +126,15 @@ class Quorum {
   info(key: string, done: Parameters<LockBackend['info']>[1]): void {
     this.round(this.options.servers, { kind: 'info', key }, (round) => {
       if (round.answers.size < this.majority) return done(this.failure(round));
-      const agreed = this.agreed(round);
-      const isComplete = round.answers.size === this.options.servers.length;
-      if (agreed?.kind === 'absent' || (agreed === undefined && isComplete)) return done(ABSENT);
-      // Without a majority, a holder may still have one that includes the servers that did not answer.
+      const agreed = this.agreed(round) as Holder | Absent | undefined;
+      if (agreed !== undefined) return done(agreed);
+      // A holder's majority may include the servers that did not answer, or may not have stored its token yet.
       const holders = [...round.answers.values()].filter((answer) => answer.kind === 'holder');
-      const candidates = holders.filter(({ details }) => agreed?.kind !== 'holder' || details === agreed.details);
-      // A server outside the granting majority has another token until the first renewal.
-      const votes = (token: number): number => candidates.filter((holder) => holder.token === token).length;
-      done(candidates.toSorted((a, b) => votes(b.token) - votes(a.token) || b.token - a.token)[0] ?? ABSENT);
+      const copies = (one: Holder): number => holders.filter(({ details }) => details === one.details).length;
+      const votes = (one: Holder): number => holders.filter((other) => nameOf(other) === nameOf(one)).length;
+      const [likeliest] = holders.toSorted((a, b) => copies(b) - copies(a) || votes(b) - votes(a) || b.token - a.token);
+      const isComplete = round.answers.size === this.options.servers.length;
+      done(likeliest === undefined || (isComplete && copies(likeliest) < this.majority) ? ABSENT : likeliest);
     });
   }
 }
@@ -156,7 +170,12 @@ class QuorumTicket implements Ticket {
       if (this.#rules.releasesMinority()) this.#abandon();
       done(result);
     };
-    quorum.round(servers, { kind: 'acquire', key, id, ttl, details, waits: false }, (round) => {
+    let token = 0;
+    const onLate = (server: LockServer, result: LockResult | Failed): void => {
+      if (token !== 0 && result.kind === 'granted' && this.#rules.mustStoreToken([token, result.token]))
+        server.execute({ kind: 'renew', key, id, ttl, token }, () => {});
+    };
+    const finish = (round: Round): void => {
       if (round.answers.size < quorum.majority) return giveUp(quorum.failure(round));
       const grants = [...round.answers].filter(([, answer]) => answer.kind === 'granted');
       if (grants.length < quorum.majority) {
@@ -166,7 +185,7 @@ class QuorumTicket implements Ticket {
       const tokens = grants.map(([, answer]) => (answer as Granted).token);
       const isBehind = Math.max(...tokens) <= floor;
       if (isBehind) quorum.tokens.reportLoss(floor);
-      const token = isBehind ? quorum.tokens.next() : Math.max(...tokens);
+      token = isBehind ? quorum.tokens.next() : Math.max(...tokens);
       const grant = (): void => {
         this.#token = token;
         quorum.tokens.observe(token);
@@ -177,7 +196,8 @@ class QuorumTicket implements Ticket {
       quorum.round(granting, { kind: 'renew', key, id, ttl, token }, (stored) =>
         quorum.agreed(stored)?.kind === 'granted' ? grant() : giveUp(quorum.failure(stored)),
       );
-    });
+    };
+    quorum.round(servers, { kind: 'acquire', key, id, ttl, details, waits: false }, finish, onLate);
   }
 
   renew(done: Done<Granted | Absent>): void {
