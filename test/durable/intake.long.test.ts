@@ -19,6 +19,20 @@ import { applied, DEFINITIONS, Double, Jobs, News, Notify, Pair, Sender, Small, 
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
 
+/** Delays the next statement that matches. Resolves with a function that sends it. */
+function holdNext(pattern: RegExp): Promise<() => void> {
+  const held = Promise.withResolvers<() => void>();
+  const { query } = pg.Client.prototype;
+  const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (this: pg.Client, ...args) {
+    const send = () => Reflect.apply(query, this, args);
+    if (!pattern.test(typeof args[0] === 'string' ? args[0] : (args[0] as pg.QueryConfig).text)) return send();
+    spy.mockRestore();
+    return new Promise((resolve) => held.resolve(() => resolve(send())));
+  });
+  onTestFinished(() => spy.mockRestore());
+  return held.promise;
+}
+
 describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { timeout: 120_000 }, () => {
   let server: Postgres;
   let sql: pg.Client;
@@ -278,21 +292,33 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
   it('rejects a conflicting begin if a host takes the staged one during the call', async () => {
     await using web = await join('taken', 'client');
     await web.workflows.begin(Double, 1, { id: 'x' });
-    const held = Promise.withResolvers<() => void>();
-    const { query } = pg.Client.prototype;
-    const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (this: pg.Client, ...args) {
-      const send = () => Reflect.apply(query, this, args);
-      if (!/INSERT INTO \S*taken_staged/.test(JSON.stringify(args[0]))) return send();
-      spy.mockRestore();
-      return new Promise((resolve) => held.resolve(() => resolve(send())));
-    });
-    onTestFinished(() => spy.mockRestore());
+    const held = holdNext(/INSERT INTO \S*taken_staged/);
     const second = web.workflows.begin(Double, 2, { id: 'x', timeout: 60_000 }).catch(({ code }) => code);
-    const release = await held.promise;
+    const release = await held;
     await using worker = await join('taken', 'host');
     expect(await worker.workflows.result(Double, 'x').finally(release)).toBe(2);
     expect(await second).toBe('TROUPE_WORKFLOW_ID_CONFLICT');
     expect((await sql.query('TABLE taken_staged')).rows).toEqual([]);
+  });
+
+  it.each([
+    [1, 'x'],
+    [2, 'TROUPE_WORKFLOW_ID_CONFLICT'],
+  ])('compares a begin of %i with one that a new host is saving at the same time', async (input, expected) => {
+    const name = `saving${input}`;
+    await using web = await join(name, 'client');
+    const heldInsert = holdNext(/INSERT INTO \S*_staged/);
+    const staged = web.workflows.begin(Double, input, { id: 'x', timeout: 60_000 }).catch(({ code }) => code);
+    const insert = await heldInsert;
+    await using worker = await join(name, 'host');
+    await expect(web.workflows.result(Double, 'none')).rejects.toMatchObject({ code: 'TROUPE_WORKFLOW_NOT_FOUND' });
+    const heldSave = holdNext(/WITH latest/);
+    const direct = worker.workflows.begin(Double, 1, { id: 'x', timeout: 60_000 });
+    const save = await heldSave;
+    insert();
+    await until(async () => (await sql.query(`TABLE ${name}_staged`)).rows.length > 0).finally(save);
+    expect([await direct, await staged]).toEqual(['x', expected]);
+    expect(await web.workflows.result(Double, 'x')).toBe(2);
   });
 
   it('compares a begin with one that a host took but did not handle before it stopped', async () => {

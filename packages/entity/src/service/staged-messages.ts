@@ -117,9 +117,32 @@ export async function askOrStage(
     const expected = await limitedCall(host, `'${kind}'`, limits, () => checkRecord(kernel, tell, checks));
     if (expected === 'accepted') return;
     const found = await callStaging(kernel, namespace, 'insertFirst', row, key, expected).catch(unconfirmed);
-    if (found === undefined) return;
-    if (found !== 'changed') return checks.staged(messageOfStaged(decodeOn(kernel, namespace, found) as StagedMessage));
+    if (found === 'changed') continue;
+    if (found !== undefined) checks.staged(messageOfStaged(decodeOn(kernel, namespace, found) as StagedMessage));
+    return asked === undefined ? await checkWithNewHost(owner, tell, limits, checks) : undefined;
   }
+}
+
+/**
+ * A host that started during the call may be saving a message that it was sent directly, which the insert could not see.
+ * The row is committed, so a check that cannot be made does not fail the call.
+ *
+ * @throws (rejects) the errors of `checks`
+ */
+async function checkWithNewHost(
+  owner: ClientOwner,
+  tell: Tell,
+  limits: RequestOptions,
+  checks: RepeatChecks,
+): Promise<void> {
+  const kernel = kernelOf(owner);
+  await limitedCall(clientHost(owner), `'${tell.kind}'`, limits, async () => {
+    if (!(await callStaging(kernel, namespaceOf(tell.type), 'hasHostFor', tell.type))) return;
+    await followStaged(owner, tell, limits, true);
+    await checkRecord(kernel, tell, checks);
+  }).catch((error: unknown) => {
+    if (isTroupeError(error) && error.kind === 'invalid') throw error;
+  });
 }
 
 /**
