@@ -8,6 +8,12 @@ const each = (names: readonly string[], reason: string): Reasons[string] =>
 
 /** The tests of the previous release that fail on this checkout. Each reason says why no correct program breaks. */
 export const REASONS: Reasons = {
+  'packages/pbft/src/sim/pbft.test.ts': each(
+    ['pbft-15 with seed 0', 'pbft-17 with seed 1'].map(
+      (bug) => `the PBFT simulation > finds ${bug}, which passes without the bug`,
+    ),
+    'A primary now forms other batches, so this seed gives another run. The simulation still finds the injected bug.',
+  ),
   'test/actors/simulated.long.test.ts': {
     'a node that exits > loses the messages sent by the handler that crashed it, unbegun, on threads':
       'It fails on its own release too. It waits for the loss of a message that the thread has already delivered.',
