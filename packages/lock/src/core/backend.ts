@@ -89,6 +89,6 @@ export interface Ticket {
 export interface LockBackend {
   /** Prepares a claim without sending anything. The backend calls `wake` when it may be the claim's turn. */
   open(claim: Claim, wake: () => void): Ticket;
-  /** Describes the holder of a lock. */
-  info(key: string, done: Done<Holder | Absent>): void;
+  /** Describes the holder of a lock. With `needsToken`, it fails instead of reporting a token that may be wrong. */
+  info(key: string, done: Done<Holder | Absent>, needsToken?: boolean): void;
 }

@@ -49,9 +49,9 @@ function setUp(count: number) {
     vi.advanceTimersByTime(10);
     return { lease, ...listener };
   };
-  const info = () => {
+  const info = (needsToken = true) => {
     const done = vi.fn();
-    backend.info('k', done);
+    backend.info('k', done, needsToken);
     vi.advanceTimersByTime(100);
     return done.mock.calls[0]?.[0];
   };
@@ -129,6 +129,14 @@ describe.each([0, 20])('info, if the server outside the granting majority has th
   it("reports the holder's token while a granting server is down", () => {
     const { second, token, info } = setUpCounters(2);
     second.error = new Error('down');
+    expect(info()).toMatchObject({ kind: 'holder', token });
+  });
+
+  it('reports no token until the first renewal if that server also has its own, but still finds the lock held', () => {
+    const { second, token, info } = setUpCounters(TTL);
+    second.error = new Error('down');
+    expect([info().kind, info(false).kind]).toEqual(['failed', 'holder']);
+    vi.advanceTimersByTime(TTL / 2);
     expect(info()).toMatchObject({ kind: 'holder', token });
   });
 });

@@ -59,7 +59,7 @@ const nameOf = (answer: LockResult): string =>
 /** Returns a backend that stays available while a majority of the servers answers. */
 export function quorumBackend(options: QuorumOptions): LockBackend {
   const quorum = new Quorum(options);
-  return { open: (claim) => new QuorumTicket(quorum, claim), info: (key, done) => quorum.info(key, done) };
+  return { open: (claim) => new QuorumTicket(quorum, claim), info: (...request) => quorum.info(...request) };
 }
 
 class Quorum {
@@ -123,7 +123,7 @@ class Quorum {
     return { kind: 'failed', error: new Error(message, { cause: error }) };
   }
 
-  info(key: string, done: Parameters<LockBackend['info']>[1]): void {
+  info(key: string, done: Done<Holder | Absent>, needsToken = false): void {
     this.round(this.options.servers, { kind: 'info', key }, (round) => {
       if (round.answers.size < this.majority) return done(this.failure(round));
       const agreed = this.agreed(round) as Holder | Absent | undefined;
@@ -134,7 +134,10 @@ class Quorum {
       const votes = (one: Holder): number => holders.filter((other) => nameOf(other) === nameOf(one)).length;
       const [likeliest] = holders.toSorted((a, b) => copies(b) - copies(a) || votes(b) - votes(a) || b.token - a.token);
       const isComplete = round.answers.size === this.options.servers.length;
-      done(likeliest === undefined || (isComplete && copies(likeliest) < this.majority) ? ABSENT : likeliest);
+      if (likeliest === undefined || (isComplete && copies(likeliest) < this.majority)) return done(ABSENT);
+      // Only the silent servers could tell which token was granted. The next renewal makes the tokens equal.
+      const isTokenUnknown = !isComplete && votes(likeliest) < copies(likeliest);
+      done(needsToken && isTokenUnknown ? this.failure(round) : likeliest);
     });
   }
 }

@@ -299,7 +299,7 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
     });
   }
 
-  async #holder(method: string, key: string, options: RequestOptions): Promise<Holder | null> {
+  async #holder(method: 'info' | 'isLocked', key: string, options: RequestOptions): Promise<Holder | null> {
     checkRequestOptions(method, options);
     checkText('the key of a lock', key);
     if (this.#lifetime.isClosed) throw closed();
@@ -310,7 +310,7 @@ export class Locks<Status = unknown> extends ReplicatedHandle<ReadonlyMap<string
       cancel = retry<Holder | Absent>(
         scheduler,
         requestTimeout,
-        (done) => backend.info(key, done),
+        (done) => backend.info(key, done, method === 'info'),
         (result) => {
           if (result.kind === 'holder') holder = result;
           complete(result.kind === 'failed' ? unavailable('read', key, result.error) : null);
