@@ -321,6 +321,23 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(await web.workflows.result(Double, 'x')).toBe(2);
   });
 
+  it.each([
+    [1, 2],
+    [2, 'TROUPE_WORKFLOW_ID_CONFLICT'],
+  ])('compares a staged run of %i with a begin that reaches the host first', async (input, expected) => {
+    const name = `overtaken${input}`;
+    await using web = await join(name, 'client');
+    let outcome: Promise<unknown> | undefined;
+    await committed(async (transaction) => {
+      await web.workflows.begin(Double, 1, { id: 'x', transaction });
+      outcome = web.workflows.run(Double, input, { id: 'x', timeout: 60_000 }).catch(({ code }) => code);
+      await until(async () => (await sql.query(`TABLE ${name}_staged`)).rows.length === 2);
+    });
+    await using worker = await join(name, 'host');
+    expect(await outcome).toBe(expected);
+    expect(await worker.workflows.result(Double, 'x')).toBe(2);
+  });
+
   it('compares a begin with one that a host took but did not handle before it stopped', async () => {
     await using web = await join('unhandled', 'client');
     await web.workflows.begin(Double, 1, { id: 'x' });

@@ -20,7 +20,7 @@ import { consistentPrefix, entriesOf, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
 import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
 import { type ListOptions, listRuns } from './listing.ts';
-import { RunReader, waitForRun } from './run-reader.ts';
+import { type InputCheck, RunReader, waitForRun } from './run-reader.ts';
 import {
   describeRun,
   failureOf,
@@ -63,27 +63,7 @@ export class Workflows extends EntityServiceHandle {
     input: NoInfer<Input>,
     options: BeginOptions = {},
   ): Promise<string> {
-    const limits = limitsOf('workflows.begin', options, ['id', 'transaction']);
-    const { id = this.#lifetime.host.randomId(), transaction } = options;
-    const [{ ask }, payload] = [this.#ref(workflow, id), { input: encode('the input of a run', input) }];
-    try {
-      const { owner } = this.#lifetime.host;
-      const tell = { type: typeOf(this.#nameOf(workflow)), key: id, kind: 'begin', payload };
-      if (transaction === undefined)
-        await askOrStage(
-          owner,
-          tell,
-          limits,
-          (own) => ask.begin(payload, own),
-          options.id === undefined
-            ? undefined
-            : repeatChecks({ workflow: this.#nameOf(workflow), id, ...payload }, (bytes) => this.#decode(bytes)),
-        );
-      else await tellInTransaction(owner, transaction, tell);
-      return id;
-    } catch (error) {
-      throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;
-    }
+    return (await this.#begin(workflow, input, options)).id;
   }
 
   /** Calls `begin`, and then `result`. `timeout` applies to both together, and ends the wait but not the run. */
@@ -95,14 +75,13 @@ export class Workflows extends EntityServiceHandle {
     checkRequestOptions('workflows.run', options, ['id']);
     const { host } = this.#lifetime;
     const startedAt = host.now();
-    const id = await this.begin(workflow, input, options);
+    const { id, checkInput } = await this.#begin(workflow, input, options);
     const { timeout = Infinity, signal } = options;
+    const left = { timeout: Math.max(0, startedAt + timeout - host.now()), ...(signal && { signal }) };
     try {
-      return await this.result(workflow, id, {
-        timeout: Math.max(0, startedAt + timeout - host.now()),
-        ...(signal && { signal }),
-      });
+      return await this.#result(workflow, id, left, checkInput);
     } catch (error) {
+      if (isTroupeError(error, 'TROUPE_WORKFLOW_ID_CONFLICT')) throw error;
       // Other kinds promise that the call had no effect.
       throw isTroupeError(error) && error.kind !== 'failed' ? withId(error, id) : error;
     }
@@ -120,23 +99,7 @@ export class Workflows extends EntityServiceHandle {
     options: RequestOptions = {},
   ): Promise<Output> {
     checkRequestOptions('workflows.result', options);
-    const [name, ref] = [this.#nameOf(workflow), this.#ref(workflow, id)];
-    const { host } = this.#lifetime;
-    const startedAt = host.now();
-    return await this.#onRun(name, id, { ...options, timeout: options.timeout ?? Infinity }, async () => {
-      const reader = new RunReader(this.#lifetime, ref, 'outcome');
-      const read = async (): Promise<Output> => {
-        const { state, output } = await reader.next();
-        if (state.turns === 0) throw notFound(name, id);
-        if (output === undefined) throw failureOf(name, id, state, (bytes) => this.#decode(bytes));
-        return this.#decode(output) as Output;
-      };
-      try {
-        return await waitForRun(host, nameOf(name, id), options, read, host.now() - startedAt);
-      } finally {
-        reader.close();
-      }
-    });
+    return await this.#result(workflow, id, options);
   }
 
   /**
@@ -329,6 +292,51 @@ export class Workflows extends EntityServiceHandle {
   ): Promise<ScheduleInfo<Input>[]> {
     const all = await this.#schedules(workflow).list(undefined, limitsOf('workflows.schedules', options));
     return all.map((schedule) => ({ ...schedule, input: this.#decode(schedule.input) as never }));
+  }
+
+  async #begin(
+    workflow: AnyWorkflow | string,
+    input: unknown,
+    options: BeginOptions,
+  ): Promise<{ id: string; checkInput?: InputCheck | undefined }> {
+    const limits = limitsOf('workflows.begin', options, ['id', 'transaction']);
+    const { id = this.#lifetime.host.randomId(), transaction } = options;
+    const [{ ask }, payload] = [this.#ref(workflow, id), { input: encode('the input of a run', input) }];
+    try {
+      const { owner } = this.#lifetime.host;
+      const tell = { type: typeOf(this.#nameOf(workflow)), key: id, kind: 'begin', payload };
+      if (transaction !== undefined) return await tellInTransaction(owner, transaction, tell).then(() => ({ id }));
+      const start = { workflow: this.#nameOf(workflow), id, ...payload };
+      const checks = options.id === undefined ? undefined : repeatChecks(start, (bytes) => this.#decode(bytes));
+      return { id, checkInput: await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own), checks) };
+    } catch (error) {
+      throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;
+    }
+  }
+
+  async #result<Output>(
+    workflow: WorkflowOf<Output> | string,
+    id: string,
+    options: RequestOptions,
+    checkInput?: InputCheck,
+  ): Promise<Output> {
+    const [name, ref] = [this.#nameOf(workflow), this.#ref(workflow, id)];
+    const { host } = this.#lifetime;
+    const startedAt = host.now();
+    return await this.#onRun(name, id, { ...options, timeout: options.timeout ?? Infinity }, async () => {
+      const reader = new RunReader(this.#lifetime, ref, 'outcome', checkInput);
+      const read = async (): Promise<Output> => {
+        const { state, output } = await reader.next();
+        if (state.turns === 0) throw notFound(name, id);
+        if (output === undefined) throw failureOf(name, id, state, (bytes) => this.#decode(bytes));
+        return this.#decode(output) as Output;
+      };
+      try {
+        return await waitForRun(host, nameOf(name, id), options, read, host.now() - startedAt);
+      } finally {
+        reader.close();
+      }
+    });
   }
 
   /** Changes a run after the begin and the events that have been committed for it. */

@@ -21,18 +21,23 @@ interface Reading {
   readonly output: Uint8Array | undefined;
 }
 
+/** Rejects if the saved run has another input than the caller's. */
+export type InputCheck = () => Promise<unknown>;
+
 export class RunReader {
   private readonly lifetime: Lifetime;
   private readonly ref: EntityRef<RunProtocol>;
   private readonly kind: 'outcome' | 'changes';
+  private readonly checkInput: InputCheck | undefined;
   private readonly stopListening: () => void;
   private stream: AsyncIterator<RunState> | undefined = undefined;
   private isClosed = false;
 
-  constructor(lifetime: Lifetime, ref: EntityRef<RunProtocol>, kind: RunReader['kind']) {
+  constructor(lifetime: Lifetime, ref: EntityRef<RunProtocol>, kind: RunReader['kind'], checkInput?: InputCheck) {
     this.lifetime = lifetime;
     this.ref = ref;
     this.kind = kind;
+    this.checkInput = checkInput;
     this.stopListening = lifetime.onClose(() => this.disconnect());
   }
 
@@ -65,6 +70,10 @@ export class RunReader {
   }
 
   private async withOutput(state: RunState): Promise<Reading> {
+    await this.checkInput?.().catch(async (error: unknown) => {
+      // The check may have read the next run with this id.
+      if ((await this.ref.ask.get(undefined, { timeout: TIMEOUT_DEFAULT })).startedAt === state.startedAt) throw error;
+    });
     return {
       state,
       output: state.hasLargeOutput ? await this.ref.ask.output(undefined, { timeout: Infinity }) : state.output,

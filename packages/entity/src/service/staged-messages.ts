@@ -76,6 +76,7 @@ export async function tellInTransaction(owner: ClientOwner, client: SqlTransacti
  * while staged messages that it must follow are waiting.
  *
  * @param checks Undefined if the entity's key is new.
+ * @returns a function that repeats `checks.saved`, if the message was staged. Another one may still reach the entity first.
  * @throws (rejects) the errors of `ask`, and TROUPE_ENTITY_STORE_UNAVAILABLE
  */
 export async function askOrStage(
@@ -84,7 +85,7 @@ export async function askOrStage(
   limits: RequestOptions,
   ask: (limits: RequestOptions) => Promise<unknown>,
   checks: RepeatChecks | undefined,
-): Promise<void> {
+): Promise<(() => Promise<unknown>) | undefined> {
   const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(tell.type)];
   const { type, key, kind } = tell;
   if (partOf(kernel, StagingLink, namespace).target === undefined) return void (await ask(limits));
@@ -111,7 +112,7 @@ export async function askOrStage(
     const text = `'${kind}' was sent to PostgreSQL, but not confirmed. Repeat the call with the same id.`;
     throw createError('TROUPE_ENTITY_OUTCOME_UNKNOWN', text, { type, key }, cause);
   };
-  if (checks === undefined) return await callStaging(kernel, namespace, 'insert', row).catch(unconfirmed);
+  if (checks === undefined) return void (await callStaging(kernel, namespace, 'insert', row).catch(unconfirmed));
   // A host can move an earlier message from the staging table to the record between the check and the insert.
   for (;;) {
     const expected = await limitedCall(host, `'${kind}'`, limits, () => checkRecord(kernel, tell, checks));
@@ -119,7 +120,8 @@ export async function askOrStage(
     const found = await callStaging(kernel, namespace, 'insertFirst', row, key, expected).catch(unconfirmed);
     if (found === 'changed') continue;
     if (found !== undefined) checks.staged(messageOfStaged(decodeOn(kernel, namespace, found) as StagedMessage));
-    return asked === undefined ? await checkWithNewHost(owner, tell, limits, checks) : undefined;
+    if (asked === undefined) await checkWithNewHost(owner, tell, limits, checks);
+    return () => checkRecord(kernel, tell, checks);
   }
 }
 
