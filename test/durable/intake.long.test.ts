@@ -338,6 +338,19 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(await worker.workflows.result(Double, 'x')).toBe(2);
   });
 
+  it('rejects a staged run without waiting for the run that has taken its id', async () => {
+    await using web = await join('waiting', 'client');
+    let outcome: Promise<unknown> | undefined;
+    await committed(async (transaction) => {
+      await web.workflows.begin('Pair', 1, { id: 'x', transaction });
+      outcome = web.workflows.run('Pair', 2, { id: 'x', timeout: 30_000 }).catch(({ code }) => code);
+      await until(async () => (await sql.query('TABLE waiting_staged')).rows.length === 2);
+    });
+    await using worker = await join('waiting', 'host');
+    expect(await outcome).toBe('TROUPE_WORKFLOW_ID_CONFLICT');
+    expect((await worker.workflows.get(Pair, 'x'))?.endedAt).toBeUndefined();
+  });
+
   it('compares a begin with one that a host took but did not handle before it stopped', async () => {
     await using web = await join('unhandled', 'client');
     await web.workflows.begin(Double, 1, { id: 'x' });

@@ -20,7 +20,7 @@ import { consistentPrefix, entriesOf, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
 import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
 import { type ListOptions, listRuns } from './listing.ts';
-import { type InputCheck, RunReader, waitForRun } from './run-reader.ts';
+import { RunReader, waitForRun } from './run-reader.ts';
 import {
   describeRun,
   failureOf,
@@ -75,11 +75,11 @@ export class Workflows extends EntityServiceHandle {
     checkRequestOptions('workflows.run', options, ['id']);
     const { host } = this.#lifetime;
     const startedAt = host.now();
-    const { id, checkInput } = await this.#begin(workflow, input, options);
+    const { id, isAccepted } = await this.#begin(workflow, input, options);
     const { timeout = Infinity, signal } = options;
     const left = { timeout: Math.max(0, startedAt + timeout - host.now()), ...(signal && { signal }) };
     try {
-      return await this.#result(workflow, id, left, checkInput);
+      return await this.#result(workflow, id, left, isAccepted);
     } catch (error) {
       if (isTroupeError(error, 'TROUPE_WORKFLOW_ID_CONFLICT')) throw error;
       // Other kinds promise that the call had no effect.
@@ -298,7 +298,7 @@ export class Workflows extends EntityServiceHandle {
     workflow: AnyWorkflow | string,
     input: unknown,
     options: BeginOptions,
-  ): Promise<{ id: string; checkInput?: InputCheck | undefined }> {
+  ): Promise<{ id: string; isAccepted?: (() => Promise<boolean>) | undefined }> {
     const limits = limitsOf('workflows.begin', options, ['id', 'transaction']);
     const { id = this.#lifetime.host.randomId(), transaction } = options;
     const [{ ask }, payload] = [this.#ref(workflow, id), { input: encode('the input of a run', input) }];
@@ -308,7 +308,7 @@ export class Workflows extends EntityServiceHandle {
       if (transaction !== undefined) return await tellInTransaction(owner, transaction, tell).then(() => ({ id }));
       const start = { workflow: this.#nameOf(workflow), id, ...payload };
       const checks = options.id === undefined ? undefined : repeatChecks(start, (bytes) => this.#decode(bytes));
-      return { id, checkInput: await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own), checks) };
+      return { id, isAccepted: await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own), checks) };
     } catch (error) {
       throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;
     }
@@ -318,13 +318,16 @@ export class Workflows extends EntityServiceHandle {
     workflow: WorkflowOf<Output> | string,
     id: string,
     options: RequestOptions,
-    checkInput?: InputCheck,
+    isAccepted?: () => Promise<boolean>,
   ): Promise<Output> {
     const [name, ref] = [this.#nameOf(workflow), this.#ref(workflow, id)];
     const { host } = this.#lifetime;
     const startedAt = host.now();
+    const checkInput = async (): Promise<void> => {
+      if (!(await isAccepted?.())) throw notFound(name, id);
+    };
     return await this.#onRun(name, id, { ...options, timeout: options.timeout ?? Infinity }, async () => {
-      const reader = new RunReader(this.#lifetime, ref, 'outcome', checkInput);
+      const reader = new RunReader(this.#lifetime, ref, 'outcome', isAccepted && checkInput);
       const read = async (): Promise<Output> => {
         const { state, output } = await reader.next();
         if (state.turns === 0) throw notFound(name, id);

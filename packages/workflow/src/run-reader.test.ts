@@ -3,26 +3,37 @@ import { RunReader } from './run-reader.ts';
 import { idConflict } from './same-input.ts';
 
 const CONFLICT = idConflict('Order', 'x', 'exists with another input');
-const ENDED = { startedAt: 1, output: Uint8Array.of(7) };
+const RUNNING = { turns: 1, startedAt: 1 };
+const ENDED = { ...RUNNING, endedAt: 2, output: Uint8Array.of(7) };
 
-/** Reads an ended run whose input check fails, while its id belongs to the run that began at `startedAt`. */
-function read(startedAt: number) {
+/** Reads a run that is deleted as soon as it has ended. */
+function read(checkInput: (isDeleted: boolean) => void) {
+  let isDeleted = false;
   const ref = {
     stream: {
+      async *changes() {
+        yield RUNNING;
+      },
       async *outcome() {
+        isDeleted = true;
         yield ENDED;
       },
     },
-    ask: { get: async () => ({ startedAt }) },
   };
   const lifetime = { onClose: () => () => {} };
-  return new RunReader(lifetime as never, ref as never, 'outcome', () => Promise.reject(CONFLICT)).next();
+  return new RunReader(lifetime as never, ref as never, 'outcome', async () => checkInput(isDeleted)).next();
 }
 
-it('withholds the output of a run with another input', async () => {
-  await expect(read(ENDED.startedAt)).rejects.toBe(CONFLICT);
+it('withholds the output of a run with another input, even if the run is deleted as it ends', async () => {
+  const reading = read((isDeleted) => {
+    if (!isDeleted) throw CONFLICT;
+  });
+  await expect(reading).rejects.toBe(CONFLICT);
 });
 
-it('returns the output if the other input is that of the next run', async () => {
-  expect((await read(ENDED.startedAt + 1)).output).toBe(ENDED.output);
+it('returns the output of a run with the same input, even if the run is deleted as it ends', async () => {
+  const reading = read((isDeleted) => {
+    if (isDeleted) throw new Error('no such run');
+  });
+  expect((await reading).output).toBe(ENDED.output);
 });

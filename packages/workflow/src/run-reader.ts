@@ -21,14 +21,15 @@ interface Reading {
   readonly output: Uint8Array | undefined;
 }
 
-/** Rejects if the saved run has another input than the caller's. */
-export type InputCheck = () => Promise<unknown>;
+/** Rejects unless a run with the caller's input is saved. */
+type InputCheck = () => Promise<void>;
 
 export class RunReader {
   private readonly lifetime: Lifetime;
   private readonly ref: EntityRef<RunProtocol>;
   private readonly kind: 'outcome' | 'changes';
-  private readonly checkInput: InputCheck | undefined;
+  /** Undefined once it has passed. It precedes the wait for the outcome, because an ended run can be deleted. */
+  private checkInput: InputCheck | undefined;
   private readonly stopListening: () => void;
   private stream: AsyncIterator<RunState> | undefined = undefined;
   private isClosed = false;
@@ -45,8 +46,9 @@ export class RunReader {
     for (let delay: number = RECONNECT.min; ; delay = nextPause(RECONNECT, delay)) {
       this.mustBeOpen();
       try {
-        this.stream ??= this.ref.stream[this.kind]()[Symbol.asyncIterator]();
-        const { value } = await this.stream.next();
+        // The first change shows that a host is running.
+        if (this.checkInput !== undefined && (await this.read('changes')) !== undefined) await this.confirmInput();
+        const value = this.checkInput === undefined ? await this.read(this.kind) : undefined;
         if (value !== undefined) return await this.withOutput(value);
       } catch (error) {
         if (isTroupeError(error, 'TROUPE_STOPPED') && this.kind === 'outcome')
@@ -69,11 +71,19 @@ export class RunReader {
     this.stream = void this.stream?.return?.();
   }
 
+  private async read(kind: RunReader['kind']): Promise<RunState | undefined> {
+    this.stream ??= this.ref.stream[kind]()[Symbol.asyncIterator]();
+    return (await this.stream.next()).value;
+  }
+
+  private async confirmInput(): Promise<void> {
+    this.disconnect();
+    await this.checkInput?.();
+    this.checkInput = undefined;
+    this.mustBeOpen();
+  }
+
   private async withOutput(state: RunState): Promise<Reading> {
-    await this.checkInput?.().catch(async (error: unknown) => {
-      // The check may have read the next run with this id.
-      if ((await this.ref.ask.get(undefined, { timeout: TIMEOUT_DEFAULT })).startedAt === state.startedAt) throw error;
-    });
     return {
       state,
       output: state.hasLargeOutput ? await this.ref.ask.output(undefined, { timeout: Infinity }) : state.output,
@@ -82,6 +92,7 @@ export class RunReader {
 
   /** A stopping system has no streams, but its actors may still wait for a short run. */
   private async pollWhileStopping(stopped: unknown): Promise<Reading> {
+    await this.confirmInput();
     for (let delay: number = RECONNECT.min; delay <= RECONNECT.max; delay *= 1.25) {
       this.mustBeOpen();
       const state = await this.ref.ask.get(undefined, { timeout: TIMEOUT_DEFAULT });

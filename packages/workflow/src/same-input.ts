@@ -25,7 +25,7 @@ type Decode = (bytes: Uint8Array) => unknown;
 
 /** Returns the checks of a `begin` for which no host is running. */
 export const repeatChecks = (start: Start, decode: Decode): Parameters<typeof askOrStage>[4] => ({
-  saved: (run) => mustHaveInput(start, run, decode).then(() => (run.state as RunState).turns > 0),
+  saved: (run) => mustHaveInput(start, run, decode),
   staged: (earlier) => mustBeSameInput(start, (earlier as Pick<Start, 'input'>).input, decode),
 });
 
@@ -35,14 +35,22 @@ export const idConflict = (workflow: string, id: string, reason: string): Error 
     id,
   });
 
-/** @throws (rejects) TROUPE_WORKFLOW_ID_CONFLICT if the run has begun with another input */
-export async function mustHaveInput({ workflow, id, input }: Start, run: SavedRun, decode: Decode): Promise<void> {
+/**
+ * Resolves with whether the run exists.
+ *
+ * @throws (rejects) TROUPE_WORKFLOW_ID_CONFLICT if the run has begun with another input
+ */
+export async function mustHaveInput(start: Start, run: SavedRun, decode: Decode): Promise<boolean> {
   const { turns, generation } = run.state as RunState;
-  if (turns === 0) return;
-  const prefix = generation ? INPUT_KEY : turnKey(0, 0);
-  const stored = (await readValues((after) => run.range(prefix, after), decode))[0]?.[1];
-  const first = generation ? (stored as Uint8Array) : payloadOf(stored as Turn);
-  mustBeSameInput({ workflow, id, input }, first, decode);
+  if (turns === 0) return false;
+  const read = async (key: string): Promise<unknown> =>
+    (await readValues((after) => run.range(key, after), decode))[0]?.[1];
+  // A run in the store can continue as new, or be deleted, after its state was read.
+  const turn = generation ? undefined : await read(turnKey(0, 0));
+  const first = turn === undefined ? await read(INPUT_KEY) : payloadOf(turn as Turn);
+  if (first === undefined) return false;
+  mustBeSameInput(start, first as Uint8Array, decode);
+  return true;
 }
 
 function mustBeSameInput({ workflow, id, input }: Start, first: Uint8Array, decode: Decode): void {

@@ -76,7 +76,8 @@ export async function tellInTransaction(owner: ClientOwner, client: SqlTransacti
  * while staged messages that it must follow are waiting.
  *
  * @param checks Undefined if the entity's key is new.
- * @returns a function that repeats `checks.saved`, if the message was staged. Another one may still reach the entity first.
+ * @returns for a staged message, a function that repeats the checks and resolves with whether the entity has accepted it.
+ *   Another message may still reach the entity first.
  * @throws (rejects) the errors of `ask`, and TROUPE_ENTITY_STORE_UNAVAILABLE
  */
 export async function askOrStage(
@@ -85,7 +86,7 @@ export async function askOrStage(
   limits: RequestOptions,
   ask: (limits: RequestOptions) => Promise<unknown>,
   checks: RepeatChecks | undefined,
-): Promise<(() => Promise<unknown>) | undefined> {
+): Promise<(() => Promise<boolean>) | undefined> {
   const [host, kernel, namespace] = [clientHost(owner), kernelOf(owner), namespaceOf(tell.type)];
   const { type, key, kind } = tell;
   if (partOf(kernel, StagingLink, namespace).target === undefined) return void (await ask(limits));
@@ -121,7 +122,7 @@ export async function askOrStage(
     if (found === 'changed') continue;
     if (found !== undefined) checks.staged(messageOfStaged(decodeOn(kernel, namespace, found) as StagedMessage));
     if (asked === undefined) await checkWithNewHost(owner, tell, limits, checks);
-    return () => checkRecord(kernel, tell, checks);
+    return async () => (await checkRecord(kernel, tell, checks)) === 'accepted';
   }
 }
 
