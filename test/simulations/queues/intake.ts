@@ -2,7 +2,7 @@
  * A client and a host submit jobs and runs on PostgreSQL through handles, entities and SQL transactions. The host goes
  * away, statements fail, an earlier release joins, and waiting work moves to another store. It needs `pg` and PGlite.
  */
-import { FEATURE_LEVEL } from '@troupe/actors/internal';
+import { FEATURE_LEVEL, FEATURE_LEVEL_MIN } from '@troupe/actors/internal';
 import { inspect, type StartOptions, start } from '@troupe/durable';
 import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
@@ -82,7 +82,7 @@ class IntakeModel implements Model<Member> {
     });
     // This is all that the services see of a process of the previous release.
     Object.defineProperty(system.kernel.nodes.remote ?? {}, 'featureLevel', {
-      get: () => FEATURE_LEVEL - Number(this.#isMixed),
+      get: () => (this.#isMixed ? FEATURE_LEVEL_MIN : FEATURE_LEVEL),
     });
     const storage = name === COPY ? this.#copy : { postgres: this.#link.connection };
     return { system, app: await start(system, { ...DEFINITIONS, storage }) };

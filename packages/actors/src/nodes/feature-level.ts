@@ -2,14 +2,14 @@
 
 import type { RemoteNodes } from './remote-nodes.ts';
 
-/** Each release takes the next level. A cluster always supports the previous release, which is therefore not listed. */
-const LEVELS = { '0.5': 3 } as const;
+/** Each release takes the next level. A cluster always supports 0.4, which has level 2 and is therefore not listed. */
+const LEVELS = { '0.5': 3, '0.6': 4 } as const;
 
 /** The feature level that this process announces to its cluster. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));
 
-/** The level of the previous release. A process with a lower level cannot share a cluster with this one. */
-export const FEATURE_LEVEL_MIN: number = FEATURE_LEVEL - 1;
+/** The level of the oldest release that can share a cluster with this one. */
+export const FEATURE_LEVEL_MIN: number = Math.min(...Object.values(LEVELS)) - 1;
 
 interface HasNodes {
   readonly nodes: { readonly remote: RemoteNodes | undefined };
