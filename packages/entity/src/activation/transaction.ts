@@ -45,7 +45,8 @@ export class Transaction implements Invocation {
     const { activation } = gate;
     const { contents } = activation;
     const reply = step.finish === undefined ? activation.kernel.copy(value, 'reply') : undefined;
-    const storedReply = work.requestId === undefined ? undefined : encodeReply(value);
+    // The copy has taken any buffers that the value moves.
+    const storedReply = work.requestId === undefined ? undefined : encodeReply(reply ?? value);
     contents.mustHaveRoomForTells(gate);
     if (activation.surroundings.fullMembers.length > 0) mustNotGrow(activation, work, step, ctx);
     if (ctx.isErased) contents.erase(contents.initialState());
