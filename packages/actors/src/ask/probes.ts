@@ -170,7 +170,8 @@ export class Probes {
     const wait = new RoomWait(ctx.cell, target, room.resolve);
     this.roomWaits.add(ctx.cell, wait);
     this.arm();
-    return ctx.waitWhileWanted(room.promise).finally(() => {
+    // A turn of the event loop after the slot is reserved would end the reservation.
+    return ctx.waitWhileWanted(room.promise, false).finally(() => {
       this.endRoomWait(wait);
       over.resolve();
     });

@@ -122,6 +122,11 @@ export class CurrentActor {
     return this.kernel.stats[IS_UNRESPONSIVE] === 0 ? promise : this.afterEventLoop(promise);
   }
 
+  /** Like `yielding`, for a result that is valid only in its own turn of the event loop, such as a reserved slot. */
+  yieldingFirst<T>(start: () => Promise<T>): Promise<T> {
+    return this.kernel.stats[IS_UNRESPONSIVE] === 0 ? start() : this.afterEventLoop(Promise.resolve()).then(start);
+  }
+
   private afterEventLoop<T>(promise: Promise<T>): Promise<T> {
     return promise.finally(() => new Promise<void>((resolve) => this.kernel.host.turns.later(resolve)));
   }

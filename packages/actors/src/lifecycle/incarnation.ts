@@ -187,11 +187,15 @@ export class Incarnation {
     this.begun?.delete(what);
   }
 
-  /** @internal Tracks a promise as a pending operation, whether or not a handler awaits it. */
-  async waitFor<T>(begun: Promise<T>): Promise<T> {
+  /**
+   * @internal Tracks a promise as a pending operation, whether or not a handler awaits it.
+   *
+   * @param mayYield Whether the result may wait for a turn of the event loop. See `CurrentActor.yielding`.
+   */
+  async waitFor<T>(begun: Promise<T>, mayYield = true): Promise<T> {
     this.began(begun);
     try {
-      return await this.cell.kernel.current.yielding(begun);
+      return await (mayYield ? this.cell.kernel.current.yielding(begun) : begun);
     } catch (error) {
       this.cell.kernel.current.blame(this, error);
       throw error;
@@ -208,12 +212,12 @@ export class Incarnation {
    * @internal Like `waitFor`, for a promise that may never settle. Rejects if the handler is cancelled or the actor
    * stops.
    */
-  waitWhileWanted<T>(begun: Promise<T>): Promise<T> {
+  waitWhileWanted<T>(begun: Promise<T>, mayYield = true): Promise<T> {
     const wait = new Promise<T>((resolve, reject) => {
       const takeBack = this.whenUnwanted(reject);
       begun.finally(takeBack).then(resolve, reject);
     });
-    return this.waitFor(wait);
+    return this.waitFor(wait, mayYield);
   }
 
   /**
