@@ -28,8 +28,9 @@ import { LOAD_TIMEOUT } from '../host/node-thread.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
 import type { BatchOrder } from './batch-memory.ts';
+import { CancelGrace } from './cancel-grace.ts';
 import type { LateErrorReport } from './late-errors.ts';
-import { newStartFlag, type StartFlag, withdraw } from './start-flag.ts';
+import { loadTime, newStartFlag, type StartFlag, sharedNow, withdraw } from './start-flag.ts';
 import { TaskScheduler } from './task-scheduler.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
@@ -59,11 +60,6 @@ const IDLE = 10_000;
 /** Without batches, a warning follows this many tasks that kept others waiting and were mostly a round trip. */
 const QUICK_TASKS_MAX = 1_000;
 const QUICK_TASK: Milliseconds = 1;
-/**
- * How long a cancelled task may still run while others wait. A new thread gets the oldest task, which is the next to
- * time out. If that always ended the thread, the pool would never catch up.
- */
-const CANCEL_GRACE: Milliseconds = 250;
 
 type PoolOwnerOptions = Partial<KernelOptions> & { readonly compute?: ComputePoolOptions };
 
@@ -88,6 +84,7 @@ export class PiscinaPool implements ComputePool {
   /** Replaced threads, which only finish their orders. */
   private readonly retired = new Set<Threads>();
   private readonly spareFlags: StartFlag[] = [];
+  private readonly grace = new CancelGrace();
   private isClosed = false;
   private quickTasks = 0;
 
@@ -123,22 +120,30 @@ export class PiscinaPool implements ComputePool {
     return true;
   }
 
-  private async runUnbatched(order: WorkOrder | BatchOrder, signal: AbortSignal): Promise<WorkBytes | undefined> {
+  private async runUnbatched(
+    order: WorkOrder | BatchOrder,
+    signal: AbortSignal,
+    submittedAt: Milliseconds,
+  ): Promise<WorkBytes | undefined> {
     const startedAt = performance.now();
-    const result = await this.runOnThread(order, signal);
+    const result = await this.runOnThread(order, signal, submittedAt);
     const wouldBatch = this.scheduler.waiting > 0 && performance.now() - startedAt < QUICK_TASK;
     if (wouldBatch && ++this.quickTasks === QUICK_TASKS_MAX) this.defaults.warn('batchesTasks', { task: order.name });
     return result;
   }
 
-  private async runOnThread(order: WorkOrder | BatchOrder, signal: AbortSignal): Promise<WorkBytes | undefined> {
+  private async runOnThread(
+    order: WorkOrder | BatchOrder,
+    signal: AbortSignal,
+    submittedAt: Milliseconds,
+  ): Promise<WorkBytes | undefined> {
     if (this.isClosed) throw stopped();
     let threads: Threads | undefined;
     try {
       threads = await (this.threads ??= this.startThreads());
       threads.orders++;
       if (this.isClosed) throw stopped();
-      return await this.post(threads.pool, order, signal);
+      return await this.post(threads.pool, order, signal, submittedAt);
     } catch (thrown) {
       if (this.isClosed) throw stopped();
       if (signal.aborted || isTroupeError(thrown)) throw thrown;
@@ -159,24 +164,31 @@ export class PiscinaPool implements ComputePool {
     pool: Piscina,
     order: WorkOrder | BatchOrder,
     signal: AbortSignal,
+    submittedAt: Milliseconds,
   ): Promise<WorkBytes | undefined> {
     signal.throwIfAborted();
     const flag = this.spareFlags.pop()?.fill(0) ?? newStartFlag();
     // piscina also takes an emitter as the signal that terminates a thread, which is cheaper than an AbortSignal.
     const termination = new EventEmitter();
-    const terminate = (): void => void termination.emit('abort');
+    const terminate = (): void => {
+      this.grace.onTerminated(sharedNow());
+      termination.emit('abort');
+    };
+    const postedAt = sharedNow();
     let timer: NodeJS.Timeout | undefined;
     signal.onabort = () => {
-      if (withdraw(flag)) timer = setTimeout(terminate, LOAD_TIMEOUT);
-      else if (this.scheduler.hasQueuedTasks) timer = setTimeout(terminate, CANCEL_GRACE);
+      const waited = postedAt - submittedAt + loadTime(flag);
+      const grace = withdraw(flag) ? LOAD_TIMEOUT : this.grace.of(waited, this.scheduler.hasQueuedTasks, sharedNow());
+      if (grace > 0) timer = setTimeout(terminate, grace);
       else terminate();
     };
     try {
       const transferList = 'moved' in order ? order.moved.filter(isArrayBuffer) : [];
-      const result = await pool.run({ ...order, flag }, { signal: termination, transferList });
+      const result = await pool.run({ ...order, flag, postedAt }, { signal: termination, transferList });
       this.spareFlags.push(flag);
       return result;
     } finally {
+      this.grace.onLoaded(loadTime(flag));
       signal.onabort = null;
       clearTimeout(timer);
     }

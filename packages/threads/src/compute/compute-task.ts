@@ -7,7 +7,7 @@ import { valueInspector } from '@troupe/codec';
 import { becomeNodeThread, loadModule } from '../host/node-thread.ts';
 import { BatchMemory } from './batch-memory.ts';
 import { LateErrors } from './late-errors.ts';
-import { type PostedOrder, type StartFlag, start } from './start-flag.ts';
+import { type PostedOrder, reportLoaded, start } from './start-flag.ts';
 
 const lateErrors = new LateErrors();
 becomeNodeThread('compute', (reason) => lateErrors.report(reason));
@@ -20,27 +20,31 @@ const loadedUrls = new Set<string>();
 
 /** Runs a task or a batch. A result that the batch's memory cannot take is returned, and ends the batch. */
 export async function work(order: PostedOrder): Promise<WorkBytes | undefined> {
-  if ('bytes' in order) return await runTask(order, order.flag);
+  if ('bytes' in order) return await runTask(order, order);
   const { url, name } = order;
   const memory = new BatchMemory(order.memory);
   const endsAt = performance.now() + BATCH_TIME;
   for (let index = 0; ; index++) {
     const bytes = memory.claim(index);
     if (bytes === undefined) return undefined;
-    const result = await runTask({ url, name, bytes, moved: [] }, order.flag);
+    const result = await runTask({ url, name, bytes, moved: [] }, order);
     if (result === undefined || result.moved.length > 0 || !memory.finish(index, result.bytes)) return result;
     if (performance.now() > endsAt) return undefined;
   }
 }
 
 /** Resolves with `undefined` if the task was cancelled before it started. */
-const runTask = (order: WorkOrder, flag: StartFlag): Promise<WorkBytes | undefined> =>
-  lateErrors.run(order.name, () => loadAndRun(order, flag));
+const runTask = (order: WorkOrder, posted: PostedOrder): Promise<WorkBytes | undefined> =>
+  lateErrors.run(order.name, () => loadAndRun(order, posted));
 
-async function loadAndRun(order: WorkOrder, flag: StartFlag): Promise<WorkBytes | undefined> {
+async function loadAndRun(order: WorkOrder, posted: PostedOrder): Promise<WorkBytes | undefined> {
   try {
-    if (!loadedUrls.has(order.url)) await loadModule(order.url).then(() => loadedUrls.add(order.url));
-    if (!start(flag)) return undefined;
+    if (!loadedUrls.has(order.url)) {
+      await loadModule(order.url);
+      loadedUrls.add(order.url);
+      reportLoaded(posted);
+    }
+    if (!start(posted.flag)) return undefined;
     const result = await runWork(order, inspector);
     return result.moved.length === 0 ? result : await withTransfers(result);
   } catch (error) {

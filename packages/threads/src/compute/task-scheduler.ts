@@ -11,17 +11,27 @@ import { onAbort, Queue } from '@troupe/actors/internal';
 import type PQueue from 'p-queue';
 import { soon } from '../runtime/soon.ts';
 import { BATCH_INPUT_BYTES_MAX, BATCH_TASKS_MAX, BatchMemory, type BatchOrder } from './batch-memory.ts';
+import { sharedNow } from './start-flag.ts';
 
 /** A batch that takes longer is recalled. A thread ends its batch much sooner, unless one task is slow. */
 const RECALL_AFTER: Milliseconds = 20;
 /** The approximate memory of a waiting task, apart from its input. */
 const TASK_BYTES = 1_024;
 
-/** Runs an order on a free thread, and resolves with the result that is not in a batch's memory, if there is one. */
-export type RunOnThread = (order: WorkOrder | BatchOrder, signal: AbortSignal) => Promise<WorkBytes | undefined>;
+/**
+ * Runs an order on a free thread, and resolves with the result that is not in a batch's memory, if there is one.
+ *
+ * @param submittedAt When the order's oldest task was submitted, by `sharedNow`.
+ */
+export type RunOnThread = (
+  order: WorkOrder | BatchOrder,
+  signal: AbortSignal,
+  submittedAt: Milliseconds,
+) => Promise<WorkBytes | undefined>;
 
 interface Task {
   readonly serial: number;
+  readonly submittedAt: Milliseconds;
   /** Undefined once the task has settled. */
   order: WorkOrder | undefined;
   readonly bytes: number;
@@ -88,6 +98,7 @@ export class TaskScheduler {
     const bytes = order.moved.reduce((sum, { byteLength }) => sum + byteLength, TASK_BYTES + order.bytes.length);
     const task: Task = {
       serial: this.serial++,
+      submittedAt: sharedNow(),
       order,
       bytes,
       resolve,
@@ -180,7 +191,7 @@ export class TaskScheduler {
       this.recall(batch);
     }, RECALL_AFTER);
     try {
-      const result = await this.runOnThread(order, batch.controller.signal);
+      const result = await this.runOnThread(order, batch.controller.signal, (tasks[0] as Task).submittedAt);
       const last = this.recall(batch);
       if (last !== undefined && this.settle(last)) last.resolve(result as WorkBytes);
       if (memory !== undefined) this.spareMemory.push(memory);
