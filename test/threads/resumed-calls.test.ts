@@ -35,6 +35,15 @@ it.concurrent('terminates loops that take turns', async () => {
   ]);
 });
 
+it.concurrent('names the limits that a blocking handler exceeds', async () => {
+  await using run = await running(OPTIONS);
+  const actor = await run.system.spawn(Blocker);
+  const asks = [actor.ask.spin(1, { timeout: 100 }), actor.ask.spin(1)];
+  const [timedOut, down] = await Promise.all(asks.map((ask) => ask.catch(({ message }) => message)));
+  expect(timedOut).toContain('The timeout was 100 ms.');
+  expect(down).toMatch(/its hangTimeout is 600 ms.*compute task/);
+});
+
 it.concurrent("warns if it terminates a call within a timeout that the program's defaults ignore (blocksUntilTimeout)", async () => {
   await using run = await running({ ...OPTIONS, defaults: undefined });
   await startEntities(run.system, { entities: [BlockingEntity], storage: 'memory' });

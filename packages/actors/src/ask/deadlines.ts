@@ -50,7 +50,7 @@ export class Deadlines {
     }
     if (timeout === Number.POSITIVE_INFINITY) return;
     const list = this.latest?.timeout === timeout ? this.latest : this.list(timeout);
-    if (list === undefined) return this.addAlone(ask, now + timeout);
+    if (list === undefined) return this.addAlone(ask, now + timeout, timeout);
     ask.deadline = now + timeout;
     ask.list = list;
     const { first } = list;
@@ -72,9 +72,9 @@ export class Deadlines {
 
   // Separate from `add`, because variables that a closure captures are allocated on every call, even if the closure is
   // not created.
-  private addAlone(ask: PendingAsk, deadline: Milliseconds): void {
+  private addAlone(ask: PendingAsk, deadline: Milliseconds, timeout?: Milliseconds): void {
     ask.deadline = deadline;
-    ask.timer = this.timers.set(deadline, () => ask.timeOut());
+    ask.timer = this.timers.set(deadline, () => ask.timeOut(timeout));
   }
 
   private arm(list: DeadlineList, at: Milliseconds): void {
@@ -115,7 +115,7 @@ export class Deadlines {
       const due = list.first;
       if (due === undefined || due.deadline > now) break;
       this.remove(due);
-      due.timeOut();
+      due.timeOut(list.timeout);
     }
     if (list.first !== undefined) return this.arm(list, list.first.deadline);
     this.lists.delete(list.timeout);

@@ -130,8 +130,10 @@ export class PendingAsk implements AskRequest {
   /**
    * Fails the ask with a description of the target's status. A remote handler is cancelled without waiting for that
    * description.
+   *
+   * @param timeout The timeout that has passed. An ask with an inherited deadline has none.
    */
-  timeOut(): void {
+  timeOut(timeout: Milliseconds | undefined): void {
     if (this.settled) return;
     const { target, kindName } = this;
     // Whether the deadline was inherited from the ask that the caller is handling.
@@ -142,9 +144,11 @@ export class PendingAsk implements AskRequest {
     describeWait(this.kernel, target, ({ text, data }) => {
       if (this.settled) return;
       (this.kernel.stats[Stat.AsksTimedOut] as number)++;
-      const advice = isInherited
-        ? 'The deadline was inherited from the ask that the caller was handling.'
-        : `Raise the timeout with ask.${kindName}(payload, { timeout }), or find out what delays the actor.`;
+      const option = timeout === this.kernel.options.askTimeout ? ", the system's askTimeout" : '';
+      const advice =
+        isInherited || timeout === undefined
+          ? 'The deadline was inherited from the ask that the caller was handling. Raise the timeout of that ask.'
+          : `Raise the timeout with ask.${kindName}(payload, { timeout }), or find out what delays the actor. The timeout was ${timeout} ms${option}.`;
       const message = `The ask '${kindName}' to ${target} timed out: ${text}. ${advice}`;
       this.giveUp(
         actorError('TROUPE_ASK_TIMEOUT', message, { target: target.toString(), kind: kindName, isInherited, ...data }),

@@ -40,12 +40,12 @@ export function describeWait(kernel: Kernel, target: ActorRef, done: (wait: Wait
     kernel.timers.cancel(timer);
     done(wait);
   };
-  const silent = { text: `its node ${node} is up but did not respond within ${GRACE} ms`, data: { node } };
+  const unresponsive = { text: `its node ${node} is up but did not respond, so it may be busy`, data: { node } };
   const { replies } = kernel.arrivals;
   const arm = (extensions: number): Timer => {
     const before = replies[target.nodeIndex];
     return kernel.timers.after(extensions === 0 ? GRACE : EXTENSION, () => {
-      if (replies[target.nodeIndex] === before || extensions === EXTENSIONS_MAX) once(silent);
+      if (replies[target.nodeIndex] === before || extensions === EXTENSIONS_MAX) once(unresponsive);
       else timer = arm(extensions + 1);
     });
   };

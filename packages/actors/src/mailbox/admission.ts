@@ -334,7 +334,7 @@ export class Admission {
     const name = cell.type.interface.kinds[kind & KIND_MASK] ?? 'signal';
     return actorError(
       'TROUPE_MAILBOX_FULL',
-      `Cannot send '${name}' to ${cell.ref}: its mailbox is full, with ${depth} messages waiting (capacity ${cell.mailbox.capacity}). Await ref.room() before sending again, or choose another overflow rule for this kind.`,
+      `Cannot send '${name}' to ${cell.ref}: its mailbox is full, with ${depth} messages waiting (capacity ${cell.mailbox.capacity}). Await ref.room() before sending again, raise mailbox.capacity, or choose another overflow rule for this kind.`,
       { target: cell.ref.toString(), kind: name, payload, depth, capacity: cell.mailbox.capacity },
     );
   }

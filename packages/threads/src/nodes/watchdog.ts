@@ -174,7 +174,7 @@ export class Watchdog {
     this.watched.delete(node);
     const elapsed = Math.round(performance.now() - watched.since);
     if (declaredIn(watched.stats, IGNORED_ALLOWANCE) > elapsed) watched.thread.onIgnoredTimeout?.();
-    const why = `it was unresponsive for ${elapsed} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}`;
+    const why = `it was unresponsive for ${elapsed} ms, with its event loop ${percent(utilization)} busy, ${describe(cpu)}; ${describeLimit(watched)}`;
     this.end(node, why).catch((error) => this.log.error({ node, err: error }, 'failed to terminate a hung node'));
   }
 }
@@ -191,6 +191,15 @@ const beatOf = ({ stats }: Watched): number => (stats[Stat.Heartbeat] || 0) + (s
 /** A job may block for its lease, and another call for its timeout. */
 const limitOf = ({ timeout, periods, stats }: Watched): number =>
   Math.max(timeout * (periods + 1), stats[BLOCKING_ALLOWANCE] || 0, declaredIn(stats, CALL_ALLOWANCE));
+
+/** Names the limit that an unresponsive node has exceeded, and the remedy. */
+function describeLimit({ timeout, stats }: Watched): string {
+  const [lease, declared] = [stats[BLOCKING_ALLOWANCE] || 0, declaredIn(stats, CALL_ALLOWANCE)];
+  const limit = Math.max(timeout, lease, declared);
+  const name =
+    limit === timeout ? 'its hangTimeout' : limit === lease ? 'the lease of a job' : 'the timeout of a running call';
+  return `${name} is ${limit} ms: raise it, await a timer between the parts of a long computation, or use a compute task`;
+}
 
 /** A declared timeout does not cover an actor's handler. */
 const declaredIn = (stats: StatsBlock, index: number): number => (stats[Stat.Serving] === 1 ? 0 : stats[index] || 0);
