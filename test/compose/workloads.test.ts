@@ -1,6 +1,6 @@
 import { Refusal } from 'troupe';
 import { durableFifo } from 'troupe/broadcast';
-import { protocol, replicated } from 'troupe/compose';
+import { type ProtocolContext, protocol, replicated } from 'troupe/compose';
 import { coreRunnable, explore, RandomChooser } from 'troupe/sim';
 import {
   behavesLike,
@@ -12,6 +12,7 @@ import {
   SET,
   simulation,
   UNIQUE_IDS,
+  type Workload,
 } from 'troupe/workloads';
 import { expect, it } from 'vitest';
 import { violationOf } from './fixtures/network.ts';
@@ -95,6 +96,48 @@ it('a simulation finds a handler that hangs while the others answer', async () =
   expect(Object.keys(own.sometimes ?? {}).filter((name) => !reached.includes(name))).toEqual([
     'write answers after the faults',
   ]);
+});
+
+it('a call may wait only while its specification has nothing to do', async () => {
+  const init = (): number[] => [];
+  const push = (items: number[], item: number) => void items.push(item);
+  const poll = (items: number[]) => items.shift() ?? null;
+  const size = (items: number[]) => items.length;
+  const queue = protocol({
+    init,
+    reads: { size },
+    writes: { push, poll },
+    on: {
+      push: ({ at }, item: number) => at(0).push(item),
+      size: ({ at }) => at(0).size(),
+      *take({ at, sleep }) {
+        for (; ; yield* sleep(200)) {
+          const item = yield* at(0).poll();
+          if (item !== null) return item;
+        }
+      },
+    },
+  });
+  const take = (items: number[]) => {
+    if (items.length === 0) throw new Refusal('The queue is empty.');
+    return items.shift();
+  };
+  const none = () => undefined;
+  const verdict = (core: object, on: typeof take | typeof poll, calls: Workload['calls']) => {
+    const workload = behavesLike(replicated({ init, on: { push, take: on }, reads: { size } }), calls);
+    return violationOf(simulation(core as never, workload, { needsAll: true }), 3);
+  };
+  for (const on of [take, poll]) expect(await verdict(queue, on, { take: none, size: none })).toBeUndefined();
+  expect(await verdict(queue, take, { push: (n) => n, take: none, size: none })).toBeUndefined();
+
+  const hanging = (name: string) =>
+    protocol({
+      ...queue.definition,
+      on: { ...queue.definition.on, [name]: ({ sleep }: ProtocolContext<object>) => sleep(1e6) },
+    });
+  expect(await verdict(hanging('push'), take, { push: (n) => n, size: none })).toContain('push at n1');
+  expect(await verdict(hanging('take'), take, { take: none, push: (n) => n })).toContain('take at n1');
+  expect(await verdict(hanging('size'), take, { size: none, push: (n) => n })).toContain('size at n1');
 });
 
 it('an exploration tells total order from FIFO order', async () => {

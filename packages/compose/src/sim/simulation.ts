@@ -1,6 +1,6 @@
 /** Builds a simulation from a core and a workload. */
 import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
-import { historyOf } from '@troupe/check';
+import { type Call, type History, historyOf } from '@troupe/check';
 import type { AnyShape, Core, NodeId, RequestId } from '@troupe/protocol';
 import { ForwardingPort, problemIn } from '@troupe/protocol/internal';
 import { type ClientWorld, DURABILITY_FAULTS, type Observer, type Simulation, type SomeFaults } from '@troupe/sim';
@@ -9,7 +9,7 @@ import { type HandlerRequest, mustBe } from '../core/handlers.ts';
 import { nestedCores } from '../core/nested-cores.ts';
 import { defectIn, type HandlerReply } from '../core/outcome.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
-import { handlersOf, isWaitFree, type Workload } from './workload.ts';
+import { handlersOf, STILL_WAITING, type Workload, waitCheckOf } from './workload.ts';
 
 /** The options of `simulation`. */
 export interface WorkloadOptions {
@@ -77,6 +77,7 @@ export function simulation<S extends HandlerShape>(
   const finalAt = SAFETY_TICKS + settleTicks;
   const schedule = { finalAt, probeAt: finalAt + settleTicks };
   const elections = nestedCores(core).filter(({ table }) => table).length;
+  const mayWait = waitCheckOf(workload);
   const requestOf: RequestOf = (index, n, key) => {
     const handler = handlers.at(index) as string;
     return { handler, payload: workload.calls[handler]?.(n, key) };
@@ -112,14 +113,15 @@ export function simulation<S extends HandlerShape>(
           .values()
           .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
         'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
-      'every handler answers in the end': ({ observed: { probes } }) =>
-        !isWaitFree(workload) ||
+      'every handler answers in the end': ({ observed: { events, probes } }) =>
+        mayWait === undefined ||
         !probes?.unanswered.size ||
+        mayWait(withWaits(events, probes.unanswered)) ||
         `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.`,
     },
     sometimes: {
       'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok'),
-      ...Object.fromEntries(isWaitFree(workload) ? [] : handlers.slice(0, -1).map(answersAfterFaults)),
+      ...Object.fromEntries(mayWait ? [] : handlers.slice(0, -1).map(answersAfterFaults)),
     },
     exploration: {
       nodes: 2,
@@ -130,6 +132,18 @@ export function simulation<S extends HandlerShape>(
     },
   };
   return built as never;
+}
+
+/** Completes the unanswered calls with the output `STILL_WAITING`. */
+function withWaits(
+  events: ClientHistory['events'],
+  unanswered: ReadonlyMap<RequestId, unknown>,
+): History<Call, unknown> {
+  const processes = [...unanswered.keys()] as number[];
+  return historyOf([
+    ...events.filter(({ type, process }) => type === 'invoke' || !processes.includes(process as number)),
+    ...processes.map((process) => ({ type: 'ok' as const, process, output: STILL_WAITING })),
+  ]);
 }
 
 function answersAfterFaults(handler: string): [string, (view: { readonly observed: WorkloadHistory }) => boolean] {

@@ -1,19 +1,33 @@
 /** Workloads for common kinds of protocol. */
-import { type Call, type History, ILLEGAL, keyValue, type Model, type Operation, register } from '@troupe/check';
+import {
+  type Call,
+  checkLinearizability,
+  type History,
+  ILLEGAL,
+  keyValue,
+  type Model,
+  type Operation,
+  register,
+} from '@troupe/check';
 import { type Core, type CoreShape, fingerprint, preview } from '@troupe/protocol';
 import { explained } from '@troupe/sim/history';
 import { has, run, unknownHandler } from '../core/handlers.ts';
+import type { HandlerReply } from '../core/outcome.ts';
 import { tableOf } from '../core/replicated.ts';
 import { tableContext } from '../core/table/table-context.ts';
 import { decode, encode } from '../core/table/values.ts';
-import type { Workload } from './workload.ts';
-import { waitFree } from './workload.ts';
+import { STILL_WAITING, type Workload, waitFree } from './workload.ts';
 
 const REFUSED = { threw: 'Refusal' };
+const WAIT_CHECK_BYTES = 2 ** 18;
+/** The results by which a read reports that it has found nothing. */
+const EMPTY: readonly unknown[] = [undefined, null, false, [], new Map(), new Set()];
 
 /**
  * Creates a workload that requires a protocol to be linearizable, with a table as its sequential specification. A call
  * must throw a `Refusal` exactly when the table does. The results must not depend on the time or on randomness.
+ *
+ * A call may wait for as long as the table has nothing to do for it, as for `take` on an empty queue.
  *
  * @param specification the result of `replicated`
  * @param calls by handler: returns a payload, from a unique positive integer and a key
@@ -25,10 +39,24 @@ export function behavesLike<S extends CoreShape>(specification: Core<S>, calls: 
   for (const name of Object.keys(calls ?? {})) if (!has(handlers, name)) throw unknownHandler(name, handlers);
   return {
     property: 'the history is linearizable',
-    calls: waitFree(calls),
+    calls: waitFree(calls, (history) => explainsWaits(history, modelOf(specification))),
     refusalOutput: REFUSED,
     check: (history) => explained(history, modelOf(specification)),
   };
+}
+
+/** Many calls of unknown outcome make the search too long. Each wait must then fit one of the states that it has seen. */
+function explainsWaits(history: History<Call, unknown>, model: Model<Uint8Array, Call, unknown>): boolean {
+  const seen = new Set([model.init()]);
+  const step: typeof model.step = (state, input, output) => {
+    seen.add(state);
+    return model.step(state, input, output);
+  };
+  const { verdict } = checkLinearizability(history, { ...model, step }, { bytes: WAIT_CHECK_BYTES });
+  if (verdict === 'ok' || verdict === 'illegal') return verdict === 'ok';
+  return history.operations
+    .filter(({ output }) => output === STILL_WAITING)
+    .every(({ input, output }) => seen.values().some((state) => model.step(state, input, output) !== ILLEGAL));
 }
 
 function modelOf(specification: { readonly name: string }): Model<Uint8Array, Call, unknown> {
@@ -44,6 +72,10 @@ function modelOf(specification: { readonly name: string }): Model<Uint8Array, Ca
       const next = { data: decode(state), runs: new Map() };
       const reply = run(handlers, next, { handler: f, payload: value }, tableContext(0, state.join()));
       if (output === undefined) return encode(next.data, 'state');
+      if (output === STILL_WAITING) {
+        const isIdle = has(reads, f) ? findsNothing(reply) : encode(next.data, 'state').join() === state.join();
+        return isIdle || 'error' in reply ? state : ILLEGAL;
+      }
       if ('error' in reply && reply.error.code !== 'TROUPE_REFUSED') return ILLEGAL;
       return isSame('value' in reply ? (reply.value ?? null) : REFUSED, output) ? encode(next.data, 'state') : ILLEGAL;
     },
@@ -51,6 +83,8 @@ function modelOf(specification: { readonly name: string }): Model<Uint8Array, Ca
 }
 
 const isSame = (a: unknown, b: unknown): boolean => fingerprint(a) === fingerprint(b);
+const findsNothing = (reply: HandlerReply): boolean =>
+  'value' in reply && EMPTY.some((empty) => isSame(empty, reply.value));
 const none = (): undefined => undefined;
 const all = async (checks: Promise<boolean>[]): Promise<boolean> => (await Promise.all(checks)).every(Boolean);
 const succeeded = ({ operations }: History<Call>, f: string): Operation<Call>[] =>

@@ -36,15 +36,24 @@ export interface Workload {
   readonly checkMeasured?: (calls: MeasuredCalls) => boolean | Promise<boolean>;
 }
 
-const WAIT_FREE = new WeakSet<Workload['calls']>();
+/** The output in a history of a call that is still waiting at the end of the run. */
+export const STILL_WAITING = { waits: 'without a result' } as const;
 
-/** Marks calls that must finish without the help of another, unlike `acquire` of a lock. */
-export function waitFree(calls: Workload['calls']): Workload['calls'] {
-  if (isObject(calls)) WAIT_FREE.add(calls);
-  return calls;
+/** Returns whether the calls whose output is `STILL_WAITING` have a reason to wait. */
+type WaitCheck = (history: History<Call, unknown>) => boolean;
+
+const waitChecks = new WeakMap<Workload['calls'], WaitCheck>();
+
+/** Marks calls that must finish without the help of another, unless `mayWait` accepts the history. */
+export function waitFree(calls: Workload['calls'], mayWait: WaitCheck = () => false): Workload['calls'] {
+  if (!isObject(calls)) return calls;
+  const marked = { ...calls };
+  waitChecks.set(marked, mayWait);
+  return marked;
 }
 
-export const isWaitFree = ({ calls }: Workload): boolean => WAIT_FREE.has(calls);
+/** Returns undefined for a workload of the user's, in which any call may wait. */
+export const waitCheckOf = ({ calls }: Workload): WaitCheck | undefined => waitChecks.get(calls);
 
 /** Returns the names of a workload's handlers. @throws TROUPE_DEFINITION_INVALID */
 export function handlersOf(workload: Workload): [string, ...string[]] {
