@@ -1,6 +1,7 @@
 import { actorError } from '@troupe/actors';
 import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
 import { createError, type ErrorFactory } from '@troupe/service-kit';
+import { hostWaitData } from '@troupe/service-kit/internal';
 import { DEFAULT_NAMES, type Namespace } from './namespaces.ts';
 
 /** The error codes of entities, with their meanings and remedies. */
@@ -49,6 +50,12 @@ export const stopped = (): Error => actorError('TROUPE_STOPPED', 'The entities h
 export function uncertain(error: unknown): unknown {
   if (!isTroupeError(error)) return error;
   return new TroupeError(error.code, error.message, { data: error.data, cause: error.cause, kind: 'outcome-unknown' });
+}
+
+/** Marks an error as the result of a wait for an absent host. It keeps its code. */
+export function afterHostWait(error: unknown): unknown {
+  if (!isTroupeError(error)) return error;
+  return createError(error.code, error.message, { ...error.data, ...hostWaitData(true) }, error.cause, error.kind);
 }
 
 export const notStarted = (name?: string, namespace: Namespace = 'entity'): Error =>

@@ -4,6 +4,7 @@ export {
   detachBackground,
   epochOf,
   handlesMessage,
+  hasWaitedForHost,
   internalSignalOf,
   isAbandoned,
   lastingWorkOf,
@@ -30,6 +31,7 @@ export { isTroupeFailure } from './delivery/blame.ts';
 export { Marks, senderOf } from './delivery/marks.ts';
 export { AFTER } from './delivery/request-order.ts';
 export { findRepeatable, stepNamedBy } from './delivery/step-calls.ts';
+export { afterHostWait } from './errors.ts';
 export { DEFAULT_NAMES, NAMESPACES, partOf, qualified } from './namespaces.ts';
 export { REQUIRED, shardOfId } from './routing/placement.ts';
 export type { Delivery } from './routing/protocol.ts';

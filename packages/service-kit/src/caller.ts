@@ -25,6 +25,8 @@ export abstract class Caller {
   hasFailed = false;
   /** Whether the code was given up, although it may still be executing. */
   isAbandoned = false;
+  /** Whether one of its calls has waited for an entity's absent host. A timeout is then not the code's fault. */
+  hasWaitedForHost = false;
   /** The definition of the code, if it is a handler of an entity. */
   handler: object | undefined = undefined;
   /** The number of calls of `run` on the stack. */

@@ -39,7 +39,14 @@ export {
 export { isCompensationKey, runCompensation } from './steps/compensations.ts';
 export { containRejections, type RejectionOwner, rejectionOwner } from './steps/rejections.ts';
 export { isSameInput } from './steps/same-input.ts';
-export { countsOutage, isLostCall, isServiceOutage, isStepRejection } from './steps/step-errors.ts';
+export {
+  countsOutage,
+  hostWaitData,
+  isHostWait,
+  isLostCall,
+  isServiceOutage,
+  isStepRejection,
+} from './steps/step-errors.ts';
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
 export type { TableSource } from './volumes/locked-table.ts';

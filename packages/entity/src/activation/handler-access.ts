@@ -34,6 +34,9 @@ export const handlesMessage = (ctx: EntityContext): boolean => gateOf(ctx).isMes
 export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: StepCalls['attempt']): StepCalls =>
   (gateOf(ctx).step = new StepCalls(gateOf(ctx), step, attempt));
 
+/** Whether one of the code's calls has waited for an absent host. */
+export const hasWaitedForHost = (ctx: BackgroundContext): boolean => gateOf(ctx).hasWaitedForHost;
+
 /** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */
 export function serviceOf(ctx: BackgroundContext): {
   readonly name: string;

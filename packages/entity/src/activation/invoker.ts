@@ -3,6 +3,7 @@
 import type { InterceptedMessage } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
 import { TimeSlice } from '@troupe/actors/internal';
+import { hostWaitData } from '@troupe/service-kit/internal';
 import type { EntityType } from '../definition/define-entity.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
@@ -124,7 +125,8 @@ export class Invoker {
     };
     const timeOut = (): void => {
       const message = `The handler '${kind}' of ${nameOf(type.name, key)} did not finish within ${type.timeout} ms, and its changes were discarded.`;
-      const error = entityError('TROUPE_ENTITY_HANDLER_TIMEOUT', message, { type: type.name, key, kind });
+      const data = { type: type.name, key, kind, ...hostWaitData(gate.hasWaitedForHost) };
+      const error = entityError('TROUPE_ENTITY_HANDLER_TIMEOUT', message, data);
       gate.abandon(error);
       resume(true, error);
     };

@@ -20,6 +20,11 @@ export class Revocable {
     return this.gate.signal;
   }
 
+  /** Whether one of the code's calls has waited for an absent host. */
+  get hasWaitedForHost(): boolean {
+    return this.gate.hasWaitedForHost;
+  }
+
   /** Calls `code`. Everything that it starts belongs to it, also after an `await`. */
   run<A, R>(code: (argument: A) => R, argument: A): R {
     const end = (): void => this.gate.end();

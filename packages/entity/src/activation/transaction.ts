@@ -74,6 +74,7 @@ export class Transaction implements Invocation {
   private isBlameless(error: unknown): boolean {
     const { reads, type } = this.gate.activation;
     if (reads.failures > this.failedReads) return true;
-    return this.gate.isAbandoned ? reads.stall >= type.timeout / 2 : isTroupeFailure(error);
+    if (!this.gate.isAbandoned) return isTroupeFailure(error);
+    return this.gate.hasWaitedForHost || reads.stall >= type.timeout / 2;
   }
 }

@@ -239,6 +239,7 @@ async function ask(
     options,
     requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain),
   );
+  request.caller = gate;
   const router = routerFor(target.kernel, request.type);
   router.mustHaveRoom(request);
   if (waiter !== undefined) (waiter.asks ??= new Set()).add(request);
@@ -260,7 +261,8 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
     payload: encodeValue('payload', value, MESSAGE_BYTES_MAX),
     context: kernel.current.interceptor?.capture(),
   };
-  const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout };
+  const caller = callerGate(options?.signal, target.owner);
+  const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout, caller };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
   await router.call(withOrigin(target, options, request), options?.signal);
@@ -274,5 +276,7 @@ function stream(
 ): StreamReader {
   if (options !== undefined) mustHaveOnly('a stream of an entity', options, ['signal']);
   const { kernel } = target;
-  return new StreamReader(kernel, requestOf(target, kind, payload, kernel.options.askTimeout), options?.signal);
+  const request = requestOf(target, kind, payload, kernel.options.askTimeout);
+  request.caller = callerGate(options?.signal, target.owner);
+  return new StreamReader(kernel, request, options?.signal);
 }

@@ -96,5 +96,6 @@ export function requestOf(
 ): Request {
   const context = kernel.current.interceptor?.capture();
   const origin = context === undefined && chain === undefined ? undefined : { chain, context };
-  return { type: definition.name, key, kind, payload: kernel.copy(payload, 'payload'), requestId, timeout, origin };
+  const copy = kernel.copy(payload, 'payload');
+  return { type: definition.name, key, kind, payload: copy, requestId, timeout, origin, caller: undefined };
 }

@@ -70,7 +70,10 @@ export type SetAsideCommand =
   | { readonly op: 'list'; readonly after: string }
   | { readonly op: 'retry' | 'discard'; readonly id: string };
 
-/** Follows the asks of waiting handlers, to find a deadlock. `path` lists the handlers that it has passed. */
+/**
+ * Follows the asks of waiting handlers, to find a deadlock. `path` lists the handlers that it has passed. With an empty
+ * path, which needs release 0.6, it only asks whether a running handler has waited for an absent host.
+ */
 export interface Probe {
   readonly op: 'probe';
   readonly path: readonly string[];

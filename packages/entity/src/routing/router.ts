@@ -10,10 +10,11 @@ import type { ActorRef, BareKernel, Channel, KernelListener } from '@troupe/acto
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
-import { CallRecord } from '@troupe/service-kit/internal';
-import { entityError, nameOf, notStarted, stopped, uncertain } from '../errors.ts';
+import { CallRecord, hostWaitData } from '@troupe/service-kit/internal';
+import { afterHostWait, entityError, nameOf, notStarted, stopped, uncertain } from '../errors.ts';
 import { channelOf, type Namespace, namespaceOf, partOf } from '../namespaces.ts';
 import { sleep, until } from '../waiting.ts';
+import { NestedWaits } from './nested-waits.ts';
 import { shardOf } from './placement.ts';
 import {
   type Answer,
@@ -36,6 +37,7 @@ const RETRY = { min: 2, max: 100 } as const;
 /** How often routes are fetched for types without a host. A host that starts announces itself. */
 const ABSENT_POLL = 2_000;
 const REROUTE_TIMEOUT = 2_000;
+const PROBE_TIMEOUT = 1_000;
 
 export interface Request {
   readonly type: string;
@@ -46,12 +48,15 @@ export interface Request {
   readonly requestId: string | undefined;
   readonly timeout: number;
   readonly origin?: Origin | undefined;
+  /** The handler, step or job that waits for the reply. */
+  caller?: { hasWaitedForHost: boolean } | undefined;
 }
 
 interface Pending {
   readonly request: Request;
   readonly serial: number;
   readonly call: CallRecord;
+  hasWaitedForHost: boolean;
   readonly resolve: (reply: { readonly host: HostRef; readonly value: unknown }) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -91,6 +96,7 @@ export class Router implements KernelListener {
   /** The pipelines that have calls which could not be sent yet. */
   private readonly waiting = new Set<Pipeline>();
   private readonly remote: RemoteCalls<Sent>;
+  private readonly nested: NestedWaits<Pending>;
   private fetching: Promise<unknown> | undefined = undefined;
   private waitReason: string | undefined = undefined;
   private fetchedAt = 0;
@@ -106,6 +112,12 @@ export class Router implements KernelListener {
     // Only the main node registers these messages, and only once entities have been started.
     this.coordinator = channelOf(kernel, namespace);
     this.remote = new RemoteCalls(kernel, this.coordinator, (host, calls) => this.abandon(host, calls));
+    const probe = { kind: null, payload: { op: 'probe', path: [] }, requestId: undefined, timeout: PROBE_TIMEOUT };
+    this.nested = new NestedWaits(
+      kernel,
+      async ({ type, key }) => (await this.call({ type, key, ...probe })).value,
+      onHostAbsent,
+    );
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
@@ -127,17 +139,23 @@ export class Router implements KernelListener {
 
   /** Resolves with the reply, and with the host that gave it. */
   call(request: Request, signal?: AbortSignal): Promise<{ readonly host: HostRef; readonly value: unknown }> {
-    if (signal?.aborted === true) return Promise.reject(cancelled(request, signal));
+    if (signal?.aborted === true) return Promise.reject(cancelled(request, signal, false));
     if (this.kernel.nodes.isClosed) return Promise.reject(stopped());
     const pipeline = this.pipelineOf(request.type, request.key);
     this.pending++;
     const call = new CallRecord(request.timeout, signal, true).start(this.kernel.timers.now());
     if (signal !== undefined) this.cancelOn(pipeline, call, signal);
     return new Promise((resolve, reject) => {
-      pipeline.queue.push({ request, serial: this.serial++, call, resolve, reject });
+      pipeline.queue.push({ request, serial: this.serial++, call, hasWaitedForHost: false, resolve, reject });
       // The sends must not belong to the calling actor, because they include other callers' messages.
       this.kernel.current.as(undefined, () => this.pump(pipeline));
     });
+  }
+
+  /** Whether the calls to an entity are waiting for a host to start. */
+  lacksHost(type: string, key: string): boolean {
+    const pipeline = this.pipelineOf(type, key);
+    return this.routeOf(pipeline) === undefined && (pipeline.absence ?? this.waitReason) !== undefined;
   }
 
   private pipelineOf(type: string, key: string): Pipeline {
@@ -163,7 +181,7 @@ export class Router implements KernelListener {
     call.endWith(signal, () =>
       this.failQueued(
         pipeline,
-        ({ request }) => cancelled(request, signal),
+        (pending) => cancelled(pending.request, signal, pending.hasWaitedForHost),
         (pending) => pending.call.signal === signal,
       ),
     );
@@ -228,6 +246,7 @@ export class Router implements KernelListener {
     const { signal } = pending.call;
     pending.call.beginAttempt();
     pipeline.inFlight++;
+    if (pending.request.caller !== undefined) this.nested.add(pending);
     const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
     const sent = isRemote ? { pipeline, route, pending } : undefined;
     if (sent !== undefined) this.remote.add(route.host, sent);
@@ -264,7 +283,7 @@ export class Router implements KernelListener {
       return [Outcome.Error, timedOut(pending, error)];
     }
     if (isTroupeError(error, 'TROUPE_ASK_CANCELLED') || isTroupeError(error, 'TROUPE_STOPPED'))
-      return [Outcome.Error, uncertain(error)];
+      return [Outcome.Error, uncertain(pending.hasWaitedForHost ? afterHostWait(error) : error)];
     if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) return [Outcome.Error, error];
     this.routes.invalidate(pipeline.shard, route);
     return [Outcome.Error, hostDown(pending.request, error)];
@@ -273,6 +292,7 @@ export class Router implements KernelListener {
   private onAnswer(pipeline: Pipeline, route: Route, pending: Pending, [outcome, value]: Answer): void {
     pending.call.endAttempt(outcome !== Outcome.Moved);
     pipeline.inFlight--;
+    if (pending.request.caller !== undefined) this.nested.delete(pending);
     if (outcome === Outcome.Moved) {
       this.routes.invalidate(pipeline.shard, route);
       this.fetchedAt = Number.NEGATIVE_INFINITY;
@@ -309,8 +329,10 @@ export class Router implements KernelListener {
       const failure = await (needsRoutes && !canWait ? this.fetch() : undefined);
       const now = this.kernel.timers.now();
       for (const pipeline of [...this.waiting]) {
+        const first = pipeline.queue[0]?.request;
+        if (first !== undefined && this.lacksHost(first.type, first.key)) pipeline.queue.forEach(onHostAbsent);
         // A stop does not wait for a host to start.
-        const error = failure ?? (this.isStopping ? pipeline.absence : undefined);
+        const error = failure ?? (this.isStopping ? afterHostWait(pipeline.absence) : undefined);
         if (error !== undefined && hasNoRoute(pipeline)) this.failQueued(pipeline, () => error);
         this.failQueued(
           pipeline,
@@ -365,20 +387,26 @@ export const routerFor = (kernel: BareKernel, type: string): Router => partOf(ke
 const isCrowded = (pipeline: Pipeline | undefined): boolean =>
   pipeline !== undefined && pipeline.queue.length + pipeline.inFlight >= PIPELINE_RESERVE;
 
+function onHostAbsent(pending: Pending): void {
+  pending.hasWaitedForHost = true;
+  if (pending.request.caller !== undefined) pending.request.caller.hasWaitedForHost = true;
+}
+
 function hostDown(request: Request, cause?: unknown): Error {
   const { type, key } = request;
   const message = `The outcome of '${kindOf(request)}' on ${nameOf(type, key)} is unknown, because its node went down. Read the state, or repeat the call with a requestId.`;
   return entityError('TROUPE_ENTITY_OUTCOME_UNKNOWN', message, { type, key }, cause);
 }
 
-function timedOut({ request, call }: Pending, cause: unknown, reason?: string): Error {
+function timedOut({ request, call, hasWaitedForHost }: Pending, cause: unknown, reason?: string): Error {
   const { type, key, timeout } = request;
   const message = `${nameOf(type, key)} did not answer '${kindOf(request)}' within ${timeout} ms. The call ${call.mayHaveEffect ? 'may still take' : 'had no'} effect.${reason ? ` ${reason}` : ''}`;
-  return createError('TROUPE_ASK_TIMEOUT', message, { type, key, timeout }, cause, call.kindFor('timeout'));
+  const data = { type, key, timeout, ...hostWaitData(hasWaitedForHost) };
+  return createError('TROUPE_ASK_TIMEOUT', message, data, cause, call.kindFor('timeout'));
 }
 
-function cancelled(request: Request, signal: AbortSignal): Error {
+function cancelled(request: Request, signal: AbortSignal, hasWaitedForHost: boolean): Error {
   const { type, key } = request;
   const message = `The call '${kindOf(request)}' to ${nameOf(type, key)} was cancelled by its signal, and had no effect.`;
-  return actorError('TROUPE_ASK_CANCELLED', message, { type, key }, signal.reason);
+  return actorError('TROUPE_ASK_CANCELLED', message, { type, key, ...hostWaitData(hasWaitedForHost) }, signal.reason);
 }

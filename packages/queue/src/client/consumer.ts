@@ -7,6 +7,7 @@ import { decodeOn, isStopping, kernelOf, Revocable } from '@troupe/entity/extens
 import { hasIntake } from '@troupe/entity/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import { type Cancel, type ClientHost, mustBeInteger } from '@troupe/service-kit';
+import { hostWaitData } from '@troupe/service-kit/internal';
 import { type Entry, INLINE_BYTES_MAX } from '../data/format.ts';
 import type { Subscription } from '../definition/definitions.ts';
 import { beginHandling } from '../definition/tracing.ts';
@@ -322,7 +323,8 @@ export class RunningConsumer<T> implements Consumer {
     };
     const cancelTimer = host.after(timeout, () => {
       const text = `The handler of message ${id} of '${source.name}' did not finish within ${timeout} ms.`;
-      const error = queueError('TROUPE_QUEUE_HANDLER_TIMEOUT', text, { queue: source.name, id, timeout });
+      const data = { queue: source.name, id, timeout, ...hostWaitData(code.hasWaitedForHost) };
+      const error = queueError('TROUPE_QUEUE_HANDLER_TIMEOUT', text, data);
       fail(error);
       code.revoke(error);
     });

@@ -5,7 +5,7 @@
  * promise this wait for the owner.
  */
 
-import { waitsForHost } from '@troupe/entity/internal';
+import { afterHostWait, routerFor, waitsForHost } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   createError,
@@ -73,7 +73,8 @@ export class Producer {
     return call.limit(host, begin, (reason) => {
       const error = this.errorOf(call, reason);
       this.remove(pending);
-      return error;
+      const { kernel, type } = this.intake;
+      return routerFor(kernel, type).lacksHost(type, '') ? (afterHostWait(error) as Error) : error;
     });
   }
 

@@ -6,6 +6,7 @@ import type { BackgroundContext } from '@troupe/entity';
 import { decodeOn, isStopping } from '@troupe/entity/extension';
 import {
   beginStep,
+  hasWaitedForHost,
   internalSignalOf,
   isAbandoned,
   isTroupeFailure,
@@ -18,6 +19,8 @@ import { JITTER_STEPS, pauseAfter, retryDelay } from '@troupe/protocol/internal'
 import {
   containRejections,
   countsOutage,
+  hostWaitData,
+  isHostWait,
   isLostCall,
   isServiceOutage,
   isStepRejection,
@@ -113,11 +116,13 @@ export class Attempt {
       this.elapsed < policy.timeout
         ? `sent no heartbeat for ${heartbeatTimeout}`
         : `did not finish within ${policy.timeout}`;
-    return workflowError('TROUPE_WORKFLOW_STEP_TIMEOUT', `An attempt of '${this.pending.name}' ${problem} ms.`);
+    const data = hostWaitData(this.task !== undefined && hasWaitedForHost(this.task));
+    return workflowError('TROUPE_WORKFLOW_STEP_TIMEOUT', `An attempt of '${this.pending.name}' ${problem} ms.`, data);
   }
 
   /** Describes a failure, and decides whether it is retried. */
   failure(error: unknown, random: number): AttemptReport {
+    if (isHostWait(error)) return this.outage(error, random);
     const { failures, name } = this.pending;
     const { policy } = this.plan;
     const isRejected = isStepRejection(error);
@@ -302,16 +307,17 @@ export class Attempt {
       return this.reportOf({ error: storeError(error, name), isUncounted: true });
     const isOutage = isServiceOutage(error) && (starts - failures <= LOST_CALLS_MAX || !isLostCall(error));
     const isBlameless = isOutage || (!isStepRejection(error) && isTroupeFailure(error));
-    if (this.startedAt === undefined || (isBlameless && !countsOutage(this.plan.policy, error))) {
-      const delay = pauseAfter(OUTAGE_DELAY, starts - failures - 1);
-      return this.reportOf({
-        error: storeError(error, name),
-        retryIn: Math.ceil(delay * (1 - task.random() / 5)),
-        isUncounted: true,
-      });
-    }
+    if (this.startedAt === undefined || (isBlameless && !countsOutage(this.plan.policy, error)))
+      return this.outage(error, task.random());
     const report = this.failure(error, task.random());
     return report.retryIn === undefined ? { ...report, thrown: encodeThrown(error) } : report;
+  }
+
+  /** Describes a failure that uses no attempt. */
+  private outage(error: unknown, random: number): AttemptReport {
+    const { name, starts, failures } = this.pending;
+    const retryIn = Math.ceil(pauseAfter(OUTAGE_DELAY, starts - failures - 1) * (1 - random / 5));
+    return this.reportOf({ error: storeError(error, name), retryIn, isUncounted: true });
   }
 
   private contextOf(task: BackgroundContext, checkpoint: unknown): StepAttempt {
