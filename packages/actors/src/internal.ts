@@ -13,7 +13,13 @@ export { TimeSlice } from './dispatch/time-slice.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
 export { CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE, IS_UNRESPONSIVE } from './kernel/stats.ts';
 export { NAME_SLOTS_BYTES } from './naming/name-cache.ts';
-export { clusterSupports, FEATURE_LEVEL, FEATURE_LEVEL_MIN } from './nodes/feature-level.ts';
+export {
+  clusterSupports,
+  FEATURE_LEVEL,
+  FEATURE_LEVEL_MIN,
+  featureLevelOf,
+  type Release,
+} from './nodes/feature-level.ts';
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';
 export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';

@@ -5,6 +5,12 @@ import type { RemoteNodes } from './remote-nodes.ts';
 /** Each release takes the next level. A cluster always supports 0.4, which has level 2 and is therefore not listed. */
 const LEVELS = { '0.5': 3, '0.6': 4 } as const;
 
+/** A release that has added messages or formats. */
+export type Release = keyof typeof LEVELS;
+
+/** Returns the feature level of a release. */
+export const featureLevelOf = (release: Release): number => LEVELS[release];
+
 /** The feature level that this process announces to its cluster. */
 export const FEATURE_LEVEL: number = Math.max(...Object.values(LEVELS));
 
@@ -26,7 +32,7 @@ interface HasNodes {
  */
 export function clusterSupports(
   owner: HasNodes | { readonly kernel: HasNodes } | { readonly cell: { readonly kernel: HasNodes } },
-  release: keyof typeof LEVELS,
+  release: Release,
 ): boolean {
   const { remote } = ('cell' in owner ? owner.cell.kernel : 'kernel' in owner ? owner.kernel : owner).nodes;
   return remote === undefined || (remote.featureLevel ?? 0) >= LEVELS[release];

@@ -99,12 +99,12 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
       mustBeObject(`the options of ${name}.start`, options);
       const storage = createdOnFirstUse(options.storage, true);
       const handle = await start(owner, { ...options, storage, machine });
-      return await tableClient(clientHost(owner), table, handle, options);
+      return tableClient(clientHost(owner), table, handle);
     },
     async attach(owner, options = {}) {
       mustBeObject(`the options of ${name}.attach`, options);
       const handle = await attach(owner, { ...options, machine });
-      return await tableClient(clientHost(owner), table, handle, options);
+      return tableClient(clientHost(owner), table, handle);
     },
   };
   if (replication === 'pbft') byzantineServices.add(service);

@@ -2,7 +2,7 @@ import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
-import { askCheck, GroupChecks } from '@troupe/replication/internal';
+import { GroupChecks } from '@troupe/replication/internal';
 import {
   type BackupOptions,
   BackupRun,
@@ -20,13 +20,14 @@ import {
 import { isParty } from '../core/sealing.ts';
 import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier } from '../index.ts';
 import { pbftBackup } from './backup.ts';
-import { Batcher } from './batcher.ts';
+import { Batcher, type Prepare } from './batcher.ts';
 import { Connection } from './connection.ts';
 import { copySource, replicaSource } from './copy-source.ts';
 import { cryptographyOf } from './cryptography.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
 import type { PbftEvent } from './listener.ts';
+import { PartyReleases } from './parties/party-releases.ts';
 import type { ReplicaEndpoint, ReplicaRef } from './replica.ts';
 import { COPY } from './replica-machine.ts';
 import { isEvent, proofsIn, statusIn } from './reports.ts';
@@ -93,6 +94,8 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly #views = new Map<NodeId, number>();
   /** @internal */
   readonly checks: GroupChecks;
+  /** @internal Only a group with a roster has them. */
+  readonly releases: PartyReleases | undefined;
 
   /** @internal */
   constructor(parts: HandleParts) {
@@ -103,6 +106,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     this.nodes = group.nodes;
     const members = { ids: () => group.nodes, find: (id: NodeId) => replicas.get(id) };
     this.checks = new GroupChecks(lifetime, 'pbft', members, group.faults);
+    this.releases = parts.isDirect && new PartyReleases(lifetime, group, replicas);
     const client = keys.privateKeys[0]?.name as string;
     const cryptography = cryptographyOf({ ...keys, clients: keys.clients.filter(({ name }) => name === client) });
     this.#verifier = cryptography;
@@ -296,18 +300,16 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     throw serviceError('TROUPE_PBFT_OUTCOME_UNKNOWN', message, { missingVotes }, cause);
   }
 
-  /** @internal Whether a table may use the formats of release 0.5. Parties have no cluster that knows their releases. */
-  async supportsTableFormat(): Promise<boolean> {
-    const { lifetime, replicas, group } = this.#parts;
-    const ask = (id: NodeId) =>
-      askCheck<{ isUpgraded?: unknown }, object>(
-        lifetime.host,
-        replicas.get(id),
-        { kind: 'table-format' },
-        { timeout: 1_000 },
-      );
-    const answers = (await Promise.all(this.nodes.map(ask))).map((reply) => reply?.isUpgraded);
-    return answers.every((each) => each !== undefined) || answers.filter((each) => each === true).length > group.faults;
+  /** @internal Queues a call that is sent only when `prepare` has finished. The calls after it wait too. */
+  callWhenPrepared(
+    kind: 'command' | 'query',
+    data: unknown,
+    options: ReadOptions | undefined,
+    prepare: Prepare,
+  ): Promise<unknown> {
+    return kind === 'command'
+      ? this.#commands.call(data, options, checkCommandOptions, prepare)
+      : this.#queries.call(data, options, checkReadOptions, prepare);
   }
 
   /** @internal Every page is confirmed like any other result. */

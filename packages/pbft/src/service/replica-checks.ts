@@ -2,7 +2,7 @@
 
 import { crc32 } from 'node:zlib';
 import type { CoreSettings } from '@troupe/actors';
-import type { Companion } from '@troupe/actors/internal';
+import { type Companion, FEATURE_LEVEL } from '@troupe/actors/internal';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
 import {
@@ -21,6 +21,7 @@ import { type StateMachine, snapshotInTurns } from '@troupe/state-machine';
 import { hooksOf, ownSnapshots, runsUserCode, type Snapshots, snapshotPages } from '@troupe/state-machine/internal';
 import { isResuming, type PbftState } from '../core/state.ts';
 import type { PbftCommand, PbftReply, PbftResult } from '../index.ts';
+import type { ReleaseReport } from './parties/party-releases.ts';
 import type { Replica, ReplicaEndpoint, ReplicaOptions } from './replica.ts';
 import type { Running } from './replica-machine.ts';
 
@@ -45,8 +46,7 @@ export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Rep
       running.samples = new StateSamples(ctx, () => (maySample() ? sampleOf(snapshots, running) : undefined));
     return {
       answer(request: Request | undefined) {
-        if (request?.kind === 'table-format')
-          return { isUpgraded: hooksOf(machine).isUpgraded?.(running.state) === true };
+        if (request?.kind === 'table-format') return releaseReport(machine, running, core as PbftState);
         if (request?.kind !== 'own-copy')
           return memory.answer(request) ?? replay?.answer(request) ?? running.samples?.answer(request);
         if (request.query.kind === 'copy-begin' && (!isSettled() || running.samples?.holds())) return { kind: 'busy' };
@@ -75,6 +75,16 @@ export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Rep
         running.samples?.stop();
       },
     };
+  };
+}
+
+function releaseReport(machine: AnyMachine, running: Running<unknown>, core: PbftState): ReleaseReport {
+  const { preparedAtStart = 0, lastExecuted } = core;
+  return {
+    isUpgraded: hooksOf(machine).isUpgraded?.(running.state) === true,
+    level: FEATURE_LEVEL,
+    isEmpty: running.at === undefined && preparedAtStart === 0,
+    isReplaying: running.isBusy === true || lastExecuted < preparedAtStart,
   };
 }
 

@@ -41,6 +41,12 @@ export function packRequest({ handler, payload }: HandlerRequest, mayEncode: boo
   return 'copy' in packed ? { handler, payload: packed.copy } : { handler: ENCODED, payload: [handler, packed] };
 }
 
+/** Returns a copy of the request that `packRequest` has packed. */
+export const unpackRequest = (call: HandlerRequest): HandlerRequest => ({
+  handler: handlerOf(call),
+  payload: payloadOf(call),
+});
+
 export const unpackReply = (reply: TableReply): HandlerReply =>
   'encoded' in reply ? (decode(reply.encoded) as HandlerReply) : reply;
 
