@@ -23,5 +23,5 @@ export {
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';
 export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';
-export { RestoredActors } from './snapshot/restored-actors.ts';
+export { type RestoredActor, RestoredActors } from './snapshot/restored-actors.ts';
 export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';

@@ -2,14 +2,16 @@
  * Lets a service start in a system that was restored from a snapshot, which has the service's actors but not its handle.
  * A member in memory is adopted with its data. Every other actor is replaced, and a member on disk loads its store.
  */
-import { type AnyDefinition, type Context, type CoreStart, type GroupShape, type Ref, System } from '@troupe/actors';
-import { RestoredActors } from '@troupe/actors/internal';
-import { fingerprint } from '@troupe/protocol';
+import { type AnyDefinition, type CoreStart, type GroupShape, type Ref, System } from '@troupe/actors';
+import { type RestoredActor, RestoredActors } from '@troupe/actors/internal';
+import { fingerprint, TroupeError } from '@troupe/protocol';
+import type { ClientOwner } from './client-host.ts';
 
 type Restored = RestoredActors['byName'];
+type RestoredMember = RestoredActor['member'];
 
 /** Returns the restored actors that no service has taken over, or undefined if there are none. */
-export function restoredIn(owner: System | Context): Restored | undefined {
+export function restoredIn(owner: ClientOwner): Restored | undefined {
   const restored = owner instanceof System ? owner.kernel.use(RestoredActors).byName : undefined;
   return restored?.size === 0 ? undefined : restored;
 }
@@ -18,6 +20,12 @@ export function restoredIn(owner: System | Context): Restored | undefined {
 export const hasService = (restored: Restored, name: string): boolean =>
   restored.keys().some((key) => ['/', '.'].some((end) => `/${key}/`.includes(`/${name}${end}`)));
 
+/** Returns the options of a restored member of a group, if one is waiting to be taken over. */
+export const restoredOptions = (owner: ClientOwner, group: string): unknown =>
+  restoredIn(owner)
+    ?.values()
+    .find(({ member }) => member?.group === group)?.member?.options;
+
 /** Stops the restored members of a group that have its stores open. */
 export async function releaseStores(restored: Restored, group: string): Promise<void> {
   const onDisk = [...restored].filter(([, { member }]) => member?.group === group && !member.isInMemory);
@@ -25,7 +33,11 @@ export async function releaseStores(restored: Restored, group: string): Promise<
   await Promise.all(onDisk.map(([, { ref }]) => ref[Symbol.asyncDispose]()));
 }
 
-/** Returns the restored actor to use instead of a new one, or else frees its name if it can be replaced. */
+/**
+ * Returns the restored actor to use instead of a new one, or else frees its name if it can be replaced.
+ *
+ * @throws (rejects) TROUPE_NAME_TAKEN if it is a member in memory with other options. It keeps running.
+ */
 export async function takeOver(
   system: System,
   restored: Restored,
@@ -42,8 +54,23 @@ export async function takeOver(
     return void (await ref[Symbol.asyncDispose]());
   }
   const { options, subscriber } = argument as CoreStart<GroupShape>;
-  // With other options, such as a directory, the member keeps running and the start fails on its name.
-  if (fingerprint(options) !== fingerprint(member.options) || !restored.delete(name)) return undefined;
+  if (fingerprint(options) !== fingerprint(member.options)) throw otherOptions(name, member, options);
+  if (!restored.delete(name)) return undefined;
   if (subscriber !== undefined) (ref as unknown as Ref<{ subscribe(to: unknown): void }>).tell.subscribe(subscriber);
   return ref;
+}
+
+function otherOptions(name: string, { group, options: saved }: NonNullable<RestoredMember>, options: unknown): Error {
+  const [before, now] = [Object(saved), Object(options)] as [Record<string, unknown>, Record<string, unknown>];
+  const changed = Object.keys({ ...before, ...now }).filter(
+    (key) => fingerprint(before[key]) !== fingerprint(now[key]),
+  );
+  const advice = changed.includes('keys')
+    ? ' If release 0.5 or earlier generated its keys, the snapshot lacks those of the client.'
+    : '';
+  return new TroupeError(
+    'TROUPE_NAME_TAKEN',
+    `Cannot start '${group}': its member ${name} was restored from a snapshot with other options (${changed.join(', ')}). Start it with the options of the original, or choose another 'name'.${advice}`,
+    { data: { name, cluster: group, changed } },
+  );
 }

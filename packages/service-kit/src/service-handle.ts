@@ -67,8 +67,8 @@ export async function startService<H extends Pick<ServiceHandle, 'status'>>(
     entry.handle = handle;
     return handle;
   } catch (error) {
-    // A service's actors are named after it.
-    if (!isTroupeError(error, 'TROUPE_NAME_TAKEN')) throw error;
+    // A service's actors are named after it. The error about a restored member already has the cause.
+    if (!isTroupeError(error, 'TROUPE_NAME_TAKEN') || 'changed' in error.data) throw error;
     const message = `Cannot start '${group}': it already runs in this system. Use ${protocol}.attach, or choose another 'name'.`;
     throw new TroupeError(error.code, message, { data: { ...error.data, cluster: group }, cause: error });
   }

@@ -89,7 +89,7 @@ export function definePbft<State, Command, Query, Result, Answer>(
   const inner = (settings.core ?? pbft)(({ keys }) => cryptographyOf(keys as KeySet));
   const replica: Core<Replica> = {
     ...inner,
-    init: ({ store: _store, ...options }: ReplicaOptions, durable) => inner.init(options, durable),
+    init: ({ store: _store, keysSecret: _secret, ...options }: ReplicaOptions, durable) => inner.init(options, durable),
   };
   const { handlers } = hooksOf(machine);
   const core = defineCore(meta, name, replica, {

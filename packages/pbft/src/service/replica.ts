@@ -16,6 +16,8 @@ export interface StoreOptions {
 export interface ReplicaOptions extends PbftOptions {
   /** Undefined for a replica that runs in memory. */
   readonly store: StoreOptions | undefined;
+  /** The secret from which `start` derived the keys, if it was given none. A system snapshot needs it. */
+  readonly keysSecret?: string;
 }
 
 /** @internal */

@@ -33,6 +33,7 @@ interface ReplicasPlan extends Required<StorePlan> {
   readonly keys: KeySet;
   /** Identifies the replicas' keys in the stores. */
   readonly keysHash: string;
+  readonly keysSecret?: string | undefined;
   readonly restore: OpenBackup | undefined;
   readonly restorePoint?: RestorePoint | undefined;
   readonly record?: RecordOptions;
@@ -74,6 +75,7 @@ export async function startReplicas(
       ...shared,
       self,
       keys: keysFor(keys, 'replicas', self),
+      ...(plan.keysSecret !== undefined && { keysSecret: plan.keysSecret }),
       store: location === null ? undefined : { location, keys: keysHash, machine: machine.version, acceptMachine },
     }),
     subscriber: events.listener,

@@ -11,6 +11,7 @@ import {
   type StorageOption,
   startService,
 } from '@troupe/service-kit';
+import { restoredOptions } from '@troupe/service-kit/internal';
 import { serviceError } from './errors.ts';
 import { type AttachOptions, nameOf, prepare } from './group-options.ts';
 import { PbftHandle } from './handle.ts';
@@ -18,6 +19,7 @@ import { deriveKeys, type KeySet, keysFor } from './keys.ts';
 import { monitorGroup } from './monitor.ts';
 import { hasRoster } from './parties/party.ts';
 import { type PartyStartOptions, startParty } from './parties/start-party.ts';
+import type { ReplicaOptions } from './replica.ts';
 import { superviseReplicas } from './replica-checks.ts';
 import { openRestore, startReplicas } from './start-replicas.ts';
 
@@ -91,7 +93,10 @@ export async function start<Command, Query, Result, Answer>(
       'TROUPE_PBFT_KEYS_MISSING',
       `A group ${isClustered ? 'across processes needs the same keys in every process' : 'on disk needs the same keys at every start'}. Run \`npx troupe pbft keygen\`, and pass \`keys: await readKeys(directory)\`.`,
     );
-  const { keys = deriveKeys({ nodes: members }, host.secret()) } = options;
+  // Replicas that were restored from a system snapshot accept only the keys that were generated for them.
+  const restored = restoredOptions(owner, name.group) as ReplicaOptions | undefined;
+  const keysSecret = options.keys === undefined ? (restored?.keysSecret ?? host.secret()) : undefined;
+  const { keys = deriveKeys({ nodes: members }, keysSecret as string) } = options;
   mustBeBoolean('acceptMachine', acceptMachine);
   const settings = prepare(name, { ...options, keys });
   const { group, clientKeys } = settings;
@@ -105,7 +110,7 @@ export async function start<Command, Query, Result, Answer>(
   const keysHash = hash('sha256', keys.replicas.map(({ signing }) => signing).join(), 'base64url');
   return await startService(owner, name, async (lifetime) => {
     const restore = await openRestore(lifetime, options);
-    const plan = { name, placement, machine, storage, acceptMachine, settings, keys, keysHash, restore };
+    const plan = { name, placement, machine, storage, acceptMachine, settings, keys, keysHash, keysSecret, restore };
     const { replicas, events } = await startReplicas(lifetime, plan);
     const handle = new PbftHandle<Command, Query, Result, Answer>({
       lifetime,
