@@ -84,7 +84,7 @@ export function armTimer(
 export class TimerMessage extends Held {
   override postmark: Postmark | undefined;
   private readonly cell: Cell;
-  private readonly name: string;
+  readonly name: string;
   private readonly timer: ActorTimer;
   /**
    * True until the handler starts or the message is dropped. Cancelling the timer does not discard a stashed message.

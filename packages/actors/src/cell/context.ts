@@ -25,7 +25,8 @@ const CHOICES_MAX = 2 ** 32;
 export class Context extends Incarnation {
   /** @internal The resources with the scope `actor` that this incarnation has opened. */
   resources: ResourceSet | undefined = undefined;
-  private timerSerial = 0;
+  /** @internal The number of timer names that this incarnation has generated. */
+  timerSerial = 0;
 
   /** This actor's own ref. Its message kinds and payloads are not type-checked. */
   get self(): SelfRef {

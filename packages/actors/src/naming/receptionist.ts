@@ -43,6 +43,8 @@ type ReceptionistKernel = Pick<Kernel, 'control' | 'host' | 'index' | 'isUp' | '
 export class Receptionist implements OfferPort, KernelListener {
   /** Set on the main node of a process in a cluster. */
   remote: RemoteOffers | undefined = undefined;
+  /** @internal The number of watches that this node's actors have started. */
+  watchesStarted = 0;
   private readonly kernel: ReceptionistKernel;
   private readonly channel: Channel<OfferMessage>;
   /** The keys that each local actor is registered for. */
@@ -207,6 +209,11 @@ export class Receptionist implements OfferPort, KernelListener {
 
   private reportWatched(key: string): void {
     this.remote?.setWatched(key, this.watches.has(key) || this.watchingNodes.of(key).size > 0);
+  }
+
+  /** @internal On the main node: yields each key with its actors, in registration order. */
+  *registrations(): Iterable<readonly [key: string, refs: ReadonlySet<ActorRef>]> {
+    for (const key of this.offers.keys()) yield [key, this.offers.of(key)];
   }
 
   /** Returns the actors of this process that are registered for a key. */

@@ -55,6 +55,8 @@ function nameOf(topic: AnyTopic): string {
 interface Subscriber {
   /** The message kind that the subscriber receives. */
   kind: number;
+  /** The subscribers on a node receive a payload in this order. */
+  readonly rank: number;
   /** Called when the actor stops. */
   readonly end: () => void;
 }
@@ -77,6 +79,7 @@ export class Topics {
   /** The topics of each subscriber. */
   private readonly topics = new SetsByKey<Cell, string>();
   private readonly listeners = new SetsByKey<string, (payload: never) => void>();
+  private subscribed = 0;
 
   constructor(kernel: TopicsKernel) {
     this.kernel = kernel;
@@ -118,7 +121,7 @@ export class Topics {
       return;
     }
     const end = (): void => this.unsubscribe(topic, cell);
-    cells.set(cell, { kind, end });
+    cells.set(cell, { kind, rank: this.subscribed++, end });
     this.topics.add(cell, name);
     (cell.extra.ends ??= new Set()).add(end);
   }
@@ -134,11 +137,12 @@ export class Topics {
     cell.more?.ends?.delete(subscriber.end);
   }
 
-  /** Returns an actor's subscriptions, each with its message kind. */
-  of(cell: Cell): readonly (readonly [topic: string, kind: number])[] {
-    return [...this.topics.of(cell)].map(
-      (name) => [name, this.subscribers.get(name)?.get(cell)?.kind as number] as const,
-    );
+  /** Returns an actor's subscriptions, each with its message kind and its rank among those of the node. */
+  of(cell: Cell): readonly (readonly [topic: string, kind: number, rank: number])[] {
+    return [...this.topics.of(cell)].map((name) => {
+      const subscriber = this.subscribers.get(name)?.get(cell) as Subscriber;
+      return [name, subscriber.kind, subscriber.rank];
+    });
   }
 
   /** Subscribes a listener that is not an actor. @returns a function that cancels the subscription */

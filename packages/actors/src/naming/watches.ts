@@ -11,17 +11,23 @@ export interface Watching {
   readonly kind: number;
 }
 
+interface ActiveWatch extends Watching {
+  /** The watches of a node are notified in this order. */
+  readonly rank: number;
+}
+
 /** For each incarnation: its watches, each with the function that cancels it. */
-const watches = new WeakMap<Context, Map<Watching, () => void>>();
+const watches = new WeakMap<Context, Map<ActiveWatch, () => void>>();
 
 /** Starts a watch that lasts until it is cancelled or the incarnation ends. */
-export function watchOffers(ctx: Context, watching: Watching, options?: SubscriptionOptions): void {
+export function watchOffers(ctx: Context, { key, kind }: Watching, options?: SubscriptionOptions): void {
   const { cell } = ctx;
   const receptionist = cell.kernel.use(Receptionist);
-  const own = watches.get(ctx) ?? new Map<Watching, () => void>();
+  const watching: ActiveWatch = { key, kind, rank: receptionist.watchesStarted++ };
+  const own = watches.get(ctx) ?? new Map<ActiveWatch, () => void>();
   watches.set(ctx, own);
   const cancel = ctx.until(() => {
-    const end = tellNewest(cell, watching.kind, (tell) => receptionist.watch(watching.key, tell));
+    const end = tellNewest(cell, kind, (tell) => receptionist.watch(key, tell));
     own.set(watching, () => cancel());
     return () => {
       own.delete(watching);
@@ -36,7 +42,7 @@ export function unwatchOffers(ctx: Context, key: string): void {
 }
 
 /** Returns an incarnation's active watches, or undefined if it has never had one. */
-export function watchesOf(ctx: Context): Watching[] | undefined {
+export function watchesOf(ctx: Context): ActiveWatch[] | undefined {
   return watches.get(ctx)?.keys().toArray();
 }
 

@@ -27,5 +27,8 @@ export class ActorAddress {
   }
 }
 
+/** Identifies an actor within a snapshot. */
+export const keyOf = ({ node, id }: { readonly node: string; readonly id: number }): string => `${node}/${id}`;
+
 export const actorText = ({ node, id, definition, name }: Omit<ActorAddress, 'toString'>): string =>
   `${node}/${name ?? `${definition.slice(definition.lastIndexOf('#') + 1)}#${id}`}`;

@@ -9,6 +9,7 @@ import { type ActorTimer, TimerMessage } from '../cell/actor-timers.ts';
 import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { CellExtras } from '../cell/cell-extras.ts';
 import { type ActorType, Signal } from '../definition/actor-type.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Held } from '../mailbox/held.ts';
 import type { MessageQueue } from '../mailbox/message-queue.ts';
@@ -19,6 +20,7 @@ import type { ActorRef } from '../send/ref.ts';
 import { Opening } from '../stream/opening.ts';
 import { Streams } from '../stream/streams.ts';
 import { CHILD_DEFAULTS, type ChildPolicy } from '../supervision/policy.ts';
+import type { ActorDetails } from './actor-details.ts';
 import type { AskNumbers } from './ask-numbers.ts';
 import { runnerOf, stateBesideStorage } from './core-record.ts';
 import type {
@@ -48,7 +50,11 @@ type Lists =
   | 'asks';
 /** A compact `ActorSnapshot`. The definition is a number, and fields are omitted if they have their usual values. */
 export type ActorRecord = Pick<Live<ActorSnapshot>, 'id' | 'definition' | 'parent' | 'argument' | 'state'> &
-  Partial<Omit<Live<ActorSnapshot>, Lists> & { readonly [K in Lists]: unknown[] }>;
+  Partial<Omit<Live<ActorSnapshot>, Lists> & { readonly [K in Lists]: unknown[] }> & {
+    readonly details?: ActorDetails;
+  };
+/** By timer name: the positions of its messages in the mailbox. */
+type Queued = Map<string, number[]>;
 export type FlightRecord = Live<MessageInFlight> & { readonly channel: number };
 
 /** Converts an `ActorSnapshot` back to a compact record. */
@@ -82,8 +88,15 @@ export const signalOf = (signal: SignalSnapshot['signal']): number => SIGNALS.in
  * Returns an actor's record, omitting empty fields.
  *
  * @param waiting the number of messages at the front of the mailbox that belong to the snapshot
+ * @param instant the time from which timers are measured
  */
-export function recordOf(cell: Cell, definition: number, waiting: number, numbers: AskNumbers): ActorRecord {
+export function recordOf(
+  cell: Cell,
+  definition: number,
+  waiting: number,
+  numbers: AskNumbers,
+  instant: Milliseconds,
+): ActorRecord {
   const { kernel, type, more, ref, flags, argument, state, policy, mailbox } = cell;
   const id = kernel.refs.idOf(cell);
   const record: Writable<ActorRecord> = { id, definition, parent: parentOf(cell), argument, state };
@@ -91,11 +104,19 @@ export function recordOf(cell: Cell, definition: number, waiting: number, number
   if ((flags & Flag.Failed) !== 0) record.hasFailed = true;
   if (policy !== CHILD_DEFAULTS) record.policy = policy;
   if (mailbox !== type.mailbox) record.overflow = { capacity: mailbox.capacity, rules: mailbox.rules };
-  if (waiting > 0 || more?.urgent !== undefined) addWaiting(record, cell, waiting, numbers);
+  const queued = waiting > 0 || more?.urgent !== undefined ? addWaiting(record, cell, waiting, numbers) : undefined;
   if (more !== undefined) addMore(record, cell, more, numbers);
-  for (const target of kernel.monitors.targetsOf(cell)) (record.monitors ??= [] as ActorRef[]).push(target);
+  if (more?.timers !== undefined) addTimers(record, cell, more.timers, queued, instant);
+  const monitors = kernel.monitors.targetsOf(cell);
+  if (monitors !== undefined) {
+    record.monitors = [...monitors.keys()];
+    detailsOf(record).monitors = [...monitors.values()];
+  }
   const watches = (cell.ctx && watchesOf(cell.ctx)) ?? NONE;
-  if (watches.length > 0) record.watches = watches.map(({ key, kind }) => ({ key, kind: type.interface.kinds[kind] }));
+  if (watches.length > 0) {
+    record.watches = watches.map(({ key, kind }) => ({ key, kind: type.interface.kinds[kind] }));
+    detailsOf(record).watches = watches.map(({ rank }) => rank);
+  }
   const core = runnerOf(type);
   const stuck = core?.whyStuck(cell);
   if (core !== undefined && stuck !== 'its machine has no snapshot') record.core = core.record(cell);
@@ -112,28 +133,40 @@ export function recordOf(cell: Cell, definition: number, waiting: number, number
   return record;
 }
 
-function addWaiting(record: Writable<ActorRecord>, cell: Cell, most: number, numbers: AskNumbers): void {
+const detailsOf = (record: Writable<ActorRecord>): Writable<ActorDetails> => (record.details ??= {});
+
+function addWaiting(record: Writable<ActorRecord>, cell: Cell, most: number, numbers: AskNumbers): Queued | undefined {
+  let queued: Queued | undefined;
+  let fired = 0;
   for (const { kind, payload, origin } of cell.waiting(most)) {
+    if (origin instanceof TimerMessage && origin.isWaiting && !origin.isTakenBack) {
+      queued ??= new Map();
+      const positions = queued.get(origin.name) ?? [];
+      positions.push((record.mailbox?.length ?? 0) + fired++);
+      queued.set(origin.name, positions);
+    }
     if (isPassedOver(origin)) continue;
     const message = messageOf(cell.kernel, cell.type, kind, payload, origin, numbers);
     if (message === undefined) continue;
     if ('signal' in message) (record.signals ??= [] as unknown[]).push(message);
     else (record.mailbox ??= [] as unknown[]).push(message);
   }
+  return queued;
 }
 
 function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellExtras, numbers: AskNumbers): void {
   const { kernel, type } = cell;
-  const { behaviour, stash, timers, links, ends } = more;
+  const { behaviour, stash, links, ends } = more;
   if (behaviour !== undefined) record.behaviours = behaviour;
   if (stash !== undefined) record.stash = stashed(kernel, type, stash, numbers);
-  if (timers !== undefined) record.timers = timersOf(cell, timers);
   if (links !== undefined) record.links = [...links];
   if (ends === undefined) return;
   const offers = kernel.use(Receptionist).offersOf(cell);
-  const topics = topicsOf(cell);
   if (offers.length > 0) record.offers = offers;
-  if (topics.length > 0) record.topics = topics;
+  const topics = kernel.use(Topics).of(cell);
+  if (topics.length === 0) return;
+  record.topics = topics.map(([topic, kind]) => ({ topic, kind: type.interface.kinds[kind] }));
+  detailsOf(record).topics = topics.map(([, , rank]) => rank);
 }
 
 function messageOf(
@@ -189,24 +222,31 @@ function stashed(kernel: Kernel, type: ActorType, stash: MessageQueue, numbers: 
   return messages;
 }
 
-function timersOf(cell: Cell, timers: ReadonlyMap<string, ActorTimer>): Live<TimerSnapshot>[] {
-  const now = cell.kernel.timers.now();
-  const { kinds } = cell.type.interface;
-  return [...timers].map(([name, { timer, period, kind, payload, isWaiting }]) => ({
+function addTimers(
+  record: Writable<ActorRecord>,
+  { type, ctx }: Cell,
+  timers: ReadonlyMap<string, ActorTimer>,
+  queued: Queued | undefined,
+  instant: Milliseconds,
+): void {
+  const all = [...timers];
+  record.timers = all.map(
+    ([name, { timer, period, kind, payload, isWaiting }]): Live<TimerSnapshot> => ({
+      name,
+      left: isWaiting ? 0 : Math.max(0, timer.at - instant),
+      period,
+      kind: type.interface.kinds[kind],
+      payload,
+    }),
+  );
+  const details = detailsOf(record);
+  details.timerSerial = ctx?.timerSerial ?? 0;
+  details.timers = all.map(([name, { timer }]) => ({
     name,
-    left: isWaiting ? 0 : Math.max(0, timer.at - now),
-    period,
-    kind: kinds[kind],
-    payload,
+    due: timer.at - instant,
+    rank: timer.order,
+    queued: queued?.get(name) ?? [],
   }));
-}
-
-function topicsOf(cell: Cell): { topic: string; kind: string | undefined }[] {
-  const { kinds } = cell.type.interface;
-  return cell.kernel
-    .use(Topics)
-    .of(cell)
-    .map(([topic, kind]) => ({ topic, kind: kinds[kind] }));
 }
 
 function parentOf({ parent, kernel }: Cell): ActorRef | undefined {

@@ -26,6 +26,7 @@ const flag = is('true or false', (value) => typeof value === 'boolean');
 const id = is('an actor id', isId);
 const count = is('a non-negative integer', isCount);
 const measure = is('a non-negative number', (value) => typeof value === 'number' && value >= 0);
+const time = is('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
 const period = is('a number above 0', (value) => typeof value === 'number' && value > 0);
 const address = is('an ActorAddress', (value) => value instanceof ActorAddress);
 const oneOf = (...known: readonly unknown[]): Check => is(known.join(' or '), (value) => known.includes(value));
@@ -155,6 +156,19 @@ const actor = fields({
   asks: list(fields({ ask: count, target: address, kind: text, left: optional(measure) })),
   core: optional(core),
 });
+const ranks = optional(list(count));
+const details = fields({
+  node: text,
+  id,
+  start: optional(fields({ 0: count, 1: count })),
+  offers: ranks,
+  topics: ranks,
+  monitors: ranks,
+  watches: ranks,
+  timers: optional(list(fields({ name: text, due: time, rank: count, queued: list(count) }))),
+  timerSerial: optional(count),
+});
+const order = fields({ children: list(count), offers: list(fields({ key: text, actors: list(count) })) });
 const addressed = fields({ to: address });
 const control = fields({ op: text, message: fields({}) });
 const cancellation = fields({ ask: count });
@@ -179,7 +193,7 @@ const recorded = fields({
   names: list(text),
   root: count,
   policy,
-  nodes: list(fields({ ...named, definitions: list(definition), pieces: list(piece) })),
+  nodes: list(fields({ ...named, definitions: list(definition), pieces: list(piece), order: optional(order) })),
 });
 const snapshot = fields({
   ...head,
@@ -188,6 +202,7 @@ const snapshot = fields({
   actors: list(actor),
   channels: list(fields({ from: text, to: text, lane: oneOf('messages', 'answers'), messages: list(inFlight) })),
   suspended: list(fields({ actor: text, node: text, id, why })),
+  details: optional(list(details)),
 });
 
 /** Validates the encoded form of a snapshot, without decoding its records. @throws TROUPE_SNAPSHOT_INVALID */

@@ -4,7 +4,8 @@
  */
 
 import { DATA, isCount, MAIN_NODE } from '../nodes/wire.ts';
-import { ActorAddress, actorText } from './actor-address.ts';
+import { ActorAddress, actorText, keyOf } from './actor-address.ts';
+import { type DetailsOfActor, type NodeOrder, UNRANKED } from './actor-details.ts';
 import type { ActorRecord, FlightRecord } from './actor-record.ts';
 import { checkActor, checkInFlight, invalid } from './check-snapshot.ts';
 import { recordsOf } from './read-records.ts';
@@ -20,7 +21,7 @@ import type {
   SystemSnapshot,
 } from './system-snapshot.ts';
 
-export type Contents = Pick<SystemSnapshot, 'definitions' | 'actors' | 'channels' | 'suspended'>;
+export type Contents = Pick<SystemSnapshot, 'definitions' | 'actors' | 'channels' | 'suspended' | 'details'>;
 type Channel = ChannelOfNodes & { readonly messages: MessageInFlight[] };
 
 /** @throws TROUPE_SNAPSHOT_INVALID */
@@ -41,6 +42,7 @@ class Reader {
   private readonly definitions = new Map<string, DefinitionSnapshot>();
   private readonly actors: ActorSnapshot[] = [];
   private readonly channels = new Map<string, Channel>();
+  private readonly details = new Map<string, DetailsOfActor>();
 
   constructor(recorded: RecordedSnapshot) {
     this.recorded = recorded;
@@ -63,6 +65,7 @@ class Reader {
       const { node, id, suspended: why } = actor;
       if (why !== undefined) suspended.push({ actor: actorText(actor), node, id, why });
     }
+    this.takeOrders(this.recorded.nodes.flatMap((node) => node.order ?? []));
     return {
       definitions: [...this.definitions.values()].sort((a, b) => (a.key < b.key ? -1 : 1)),
       actors,
@@ -70,7 +73,29 @@ class Reader {
         (a, b) => place(a.from) - place(b.from) || place(a.to) - place(b.to) || (a.lane < b.lane ? 1 : -1),
       ),
       suspended,
+      details: this.details.size === 0 ? undefined : [...this.details.values()],
     };
+  }
+
+  /** Adds the positions in the nodes' tables to the details of the actors. */
+  private takeOrders(orders: readonly NodeOrder[]): void {
+    const { names } = this.recorded;
+    const addressAt = (list: readonly number[], at: number): string => `${names[list[at] as number]}/${list[at + 1]}`;
+    const starts = new Map<string, readonly [after: number, rank: number]>();
+    const ranks = new Map<string, number>();
+    for (const { children, offers } of orders) {
+      for (let at = 0; at < children.length; at += 3) starts.set(addressAt(children, at), [children[at + 2] ?? 0, at]);
+      for (const { key, actors } of offers)
+        for (let at = 0; at < actors.length; at += 2) ranks.set(`${addressAt(actors, at)} ${key}`, ranks.size);
+    }
+    if (starts.size + ranks.size === 0) return;
+    for (const { node, id, offers: keys } of this.actors) {
+      const actor = keyOf({ node, id });
+      const start = starts.get(actor);
+      const offers = keys.map((key) => ranks.get(`${actor} ${key}`) ?? UNRANKED);
+      if (start === undefined && offers.length === 0) continue;
+      this.details.set(actor, { ...this.details.get(actor), node, id, ...(start && { start }), offers });
+    }
   }
 
   private define(definition: DefinitionSnapshot): void {
@@ -110,6 +135,9 @@ class Reader {
     };
     checkActor(actor, 'an actor');
     this.actors.push(actor as ActorSnapshot);
+    if (record.details === undefined) return;
+    const details = { ...record.details, node, id: id as number };
+    this.details.set(keyOf(details), details);
   }
 
   private takeMessage(node: string, { channel: number, ...message }: FlightRecord): void {

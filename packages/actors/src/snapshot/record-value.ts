@@ -5,6 +5,7 @@ import { optionInvalid } from '../diagnostics/option.ts';
 import { UNKNOWN } from '../nodes/ref-table.ts';
 import { DATA, REPLY } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
+import { keyOf } from './actor-address.ts';
 import { type FlightRecord, sparse } from './actor-record.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';
 import { type Piece, RecordWriter } from './record-writer.ts';
@@ -31,12 +32,16 @@ function recordValue(snapshot: SystemSnapshot, names: readonly string[], inspect
   const { kind, version, id, takenAt, nodes, definitions, actors, channels } = snapshot;
   const references = new RecordedAddresses(names, definitions);
   const numbers = new Map(definitions.map(({ key }, number) => [key, number]));
+  const detailsOf = new Map(snapshot.details?.map(({ node, id, ...details }) => [keyOf({ node, id }), { details }]));
   const record = (node: string): readonly Piece[] => {
     const pieces: Piece[] = [];
     const writer = new RecordWriter(inspector, references);
     writer.begin((piece) => pieces.push(piece));
-    for (const actor of actors)
-      if (actor.node === node) writer.write(sparse(actor, numbers.get(actor.definition) as number, CHILD_DEFAULTS));
+    for (const actor of actors) {
+      if (actor.node !== node) continue;
+      const own = sparse(actor, numbers.get(actor.definition) as number, CHILD_DEFAULTS);
+      writer.write({ ...own, ...detailsOf.get(keyOf(actor)) });
+    }
     for (const { from, to, lane, messages } of channels)
       if (to === node)
         for (const message of messages) {

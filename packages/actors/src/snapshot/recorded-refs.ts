@@ -131,7 +131,7 @@ export class RecordedAddresses implements ReferenceHook {
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     const { node, definition } = value as ActorAddress;
-    if (!this.nodes.includes(node) && !isExternal(node))
+    if (!this.nodes.includes(node) && !this.allows(node))
       return [`an actor of node ${node}`, 'Add the node to snapshot.nodes.'];
     if (this.numbers.has(definition)) return undefined;
     return [`an actor of ${definition}`, 'Add the definition to snapshot.definitions.'];
@@ -144,6 +144,11 @@ export class RecordedAddresses implements ReferenceHook {
     if (at >= 0) lastIds[at] = Math.max(lastIds[at] as number, id);
     const address: readonly [number | string, number] = at < 0 ? this.external(node, id) : [at, id];
     return numbersOf(nodes.length, ...address, numbers.get(definition) as number, name);
+  }
+
+  /** Whether an address may name this node, which is not in the list. */
+  protected allows(node: string): boolean {
+    return isExternal(node);
   }
 
   protected external(node: string, id: number): readonly [node: number | string, id: number] {
@@ -159,9 +164,16 @@ export class RecordedAddresses implements ReferenceHook {
   }
 }
 
-/** Encodes addresses for a restore. Each external actor becomes a stopped actor of the main node. */
+/**
+ * Encodes addresses for a restore. An actor of another process, or of a node that had exited and that the new system
+ * lacks, becomes a stopped actor of the main node.
+ */
 export class RestoredAddresses extends RecordedAddresses {
   private readonly externalIds = new Map<string, number>();
+
+  protected override allows(): boolean {
+    return true;
+  }
 
   protected override external(node: string, id: number): readonly [node: number, id: number] {
     const { externalIds } = this;

@@ -4,6 +4,7 @@
  */
 
 import type { ChildPolicy } from '../supervision/policy.ts';
+import type { NodeOrder } from './actor-details.ts';
 import { type Contents, readContents } from './read-recorded.ts';
 import type { Piece } from './record-writer.ts';
 import type { DefinitionSnapshot, NodeSnapshot, SYSTEM_SNAPSHOT_VERSION, SystemSnapshot } from './system-snapshot.ts';
@@ -28,6 +29,8 @@ export interface RecordedNode extends NodeSnapshot {
   /** Indexed by the definition numbers in the node's records. */
   readonly definitions: readonly DefinitionSnapshot[];
   readonly pieces: readonly Piece[];
+  /** Absent if the records have it, or if a release before 0.6 recorded the node. */
+  readonly order?: NodeOrder | undefined;
 }
 
 /** The encoded form from which each snapshot was created. */
@@ -73,6 +76,9 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
     },
     get suspended() {
       return contents().suspended;
+    },
+    get details() {
+      return contents().details;
     },
   };
   origins.set(snapshot, recorded);

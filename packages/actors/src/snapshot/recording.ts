@@ -14,11 +14,13 @@
 import { isTroupeError } from '@troupe/protocol';
 import { Causality } from '../causal/causality.ts';
 import { ASK, type Cell, Flag } from '../cell/cell.ts';
+import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
+import { type NodeOrder, nodeOrderOf } from './actor-details.ts';
 import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';
@@ -111,6 +113,9 @@ export class Recording {
   /** The channels whose markers have not arrived. */
   readonly open = new Set<number>();
   private stamp: unknown = undefined;
+  private order: NodeOrder | undefined = undefined;
+  /** All timers are measured from this time, so that they keep their order. */
+  private instant: Milliseconds = 0;
   private pieces = 0;
 
   constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools, ends: RecordingEnds) {
@@ -143,6 +148,8 @@ export class Recording {
       return this.ends.reject(this, 'an actor is suspended', awaits.cell.toString());
     // Asks that were set aside get new correlation ids, which the records of their callers must have.
     for (const node of marker.nodes) kernel.host.transport.backlogOf?.(node)?.requeueAll();
+    this.instant = kernel.timers.now();
+    this.order = nodeOrderOf(kernel, this.tools.nodes);
     kernel.marks ^= bit;
     this.marked = actorsOf(kernel);
     for (let each = kernel.suspended.first; each !== undefined; each = each.next) {
@@ -189,7 +196,8 @@ export class Recording {
     if (this.resumptions?.running === cell && this.snapshots.inTime !== cell) return this.early(cell);
     try {
       const definition = tools.refs.numberOf(cell.type.interface);
-      const record = this.shown(recordOf(cell, definition, this.snapshots.waitingFor(cell, bit), tools.asks));
+      const waiting = this.snapshots.waitingFor(cell, bit);
+      const record = this.shown(recordOf(cell, definition, waiting, tools.asks, this.instant));
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
       // the copy.
@@ -390,6 +398,7 @@ export class Recording {
       lastId: lifecycle.lastSerial,
       root: root.cell?.ref.id ?? 0,
       stamp: this.stamp,
+      order: this.order,
     });
     this.ends.done(this);
   }

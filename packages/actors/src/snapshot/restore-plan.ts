@@ -5,7 +5,8 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
-import type { ActorAddress } from './actor-address.ts';
+import { ActorAddress, actorText, keyOf } from './actor-address.ts';
+import { type ActorDetails, byRank, UNRANKED } from './actor-details.ts';
 import type { InterruptedAsk } from './interruption.ts';
 import {
   type ActorSnapshot,
@@ -31,13 +32,20 @@ export interface Head {
 /** An `InterruptedAsk` with an address instead of a ref. */
 type AskOfBefore = Omit<InterruptedAsk, 'target'> & { readonly target: ActorAddress };
 
+/** The queued message of the timer with this name. */
+export interface FiredTimer {
+  readonly timer: string;
+}
+
 /** The rest of an actor, which may contain refs. */
 export interface Body
   extends Omit<
     ActorSnapshot,
-    'node' | 'definition' | 'name' | 'parent' | 'policy' | 'overflow' | 'suspended' | 'serving' | 'asks'
+    'node' | 'definition' | 'name' | 'parent' | 'policy' | 'overflow' | 'suspended' | 'serving' | 'asks' | 'mailbox'
   > {
   readonly record: 'actor';
+  readonly details: ActorDetails;
+  readonly mailbox: readonly (MessageSnapshot | FiredTimer)[];
   /**
    * The remote actors that monitor this one. They are restored first, so that they get the real reason if it stops
    * immediately.
@@ -56,6 +64,8 @@ export interface Body
 export interface ChildElsewhere {
   readonly record: 'child';
   readonly parent: number;
+  /** It started after the local children with ids up to this one, and before the others. */
+  readonly after: number;
   readonly node: number;
   readonly id: number;
   readonly key: string;
@@ -73,6 +83,15 @@ export interface Resent {
   readonly message: Extract<MessageInFlight, { type: 'message' | 'control' }>;
 }
 
+/** A registration, as the main node's receptionist needs it. */
+export interface Offer {
+  readonly record: 'offer';
+  readonly key: string;
+  readonly actor: ActorAddress;
+}
+
+export type PlanRecord = Offer | Body | ChildElsewhere | Resent;
+
 export interface NodePlan {
   readonly node: number;
   readonly lastId: number;
@@ -81,19 +100,21 @@ export interface NodePlan {
   /** The keys of the definitions that the node loads. */
   readonly own: readonly string[];
   readonly heads: readonly Head[];
-  readonly records: readonly (Body | ChildElsewhere | Resent)[];
+  readonly records: readonly PlanRecord[];
 }
 
 export interface RestorePlan {
   readonly nodes: readonly NodePlan[];
   /** The actors that are not restored because their supervisor had already stopped. */
   readonly orphans: readonly string[];
+  /** The supervisors with children on several nodes, if the snapshot lacks their start order. */
+  readonly unordered: readonly string[];
 }
 
 /** Control messages that are not resent, because the stream's reader or the caller of `spawn` no longer exists. */
 const UNWANTED: ReadonlySet<string> = new Set(['stream-item', 'spawn']);
 
-const keyOf = ({ node, id }: { readonly node: string; readonly id: number }): string => `${node}/${id}`;
+const NO_DETAILS: ActorDetails = {};
 
 /** @param rootId the id of the new system's root actor */
 export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: SystemSnapshot): RestorePlan {
@@ -101,11 +122,22 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
   const { actors, orphans } = withSupervisors(snapshot.actors);
   const gone = new Set(orphans.map(keyOf));
   const takenBack = new TakenBack(actors, snapshot);
+  const details = new Map(snapshot.details?.map((each) => [keyOf(each), each]));
+  const detailsOf = (actor: ActorSnapshot): ActorDetails => details.get(keyOf(actor)) ?? NO_DETAILS;
   const watchers = new SetsByKey<string, readonly [node: number, id: number]>();
-  for (const { node, id, monitors } of actors)
-    for (const target of monitors) if (target.node !== node) watchers.add(keyOf(target), [indexOf(node), id]);
+  const monitors = actors.flatMap((actor) =>
+    actor.monitors.map((target, at) => ({ actor, target, rank: detailsOf(actor).monitors?.[at] ?? UNRANKED })),
+  );
+  for (const { actor, target } of byRank(monitors))
+    if (target.node !== actor.node) watchers.add(keyOf(target), [indexOf(actor.node), actor.id]);
   const ended = endedPermanently(snapshot);
   const recorded = new Map(snapshot.nodes.map((node) => [node.name, node]));
+  // In a cluster snapshot, a top-level actor without a position was a local child of its process's root. Any other was
+  // still being spawned, unless an earlier release recorded it.
+  const startOf = (child: ActorSnapshot): NonNullable<ActorDetails['start']> => {
+    const wasLocal = child.parent === undefined && recorded.get(child.node)?.process !== undefined;
+    return detailsOf(child).start ?? [wasLocal ? child.id : UNRANKED, -1];
+  };
   // Include nodes that the snapshot lacks. Such a node may have exited earlier, and states may have refs to its actors.
   const nodes = names.all.map((name): NodePlan => {
     const { lastId = 0, stamp } = recorded.get(name) ?? {};
@@ -131,13 +163,51 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
       own: [...new Set([...own, ...children].map(({ definition }) => definition))],
       heads: own.map((actor) => headOf(actor, rootId, indexOf)),
       records: [
-        ...own.map((actor) => bodyOf(actor, takenBack, [...watchers.of(keyOf(actor))], ended.has(keyOf(actor)), gone)),
-        ...children.map((child) => childOf(child, rootId, indexOf)),
+        ...(name === names.all[0] ? offersOf(actors, snapshot, detailsOf) : []),
+        ...own.map((actor) =>
+          bodyOf(actor, detailsOf(actor), takenBack, [...watchers.of(keyOf(actor))], ended.has(keyOf(actor)), gone),
+        ),
+        ...children
+          .map((child) => ({ child, start: startOf(child) }))
+          .sort(({ start: a }, { start: b }) => a[0] - b[0] || a[1] - b[1])
+          .map(({ child, start: [after] }) => childOf(child, after, rootId, indexOf)),
         ...resent,
       ],
     };
   });
-  return { nodes, orphans: orphans.map(({ node, name, id }) => `${node}/${name ?? id}`) };
+  const unordered = snapshot.details === undefined ? withChildrenOnSeveralNodes(actors) : [];
+  return { nodes, orphans: orphans.map(({ node, name, id }) => `${node}/${name ?? id}`), unordered };
+}
+
+function withChildrenOnSeveralNodes(actors: readonly ActorSnapshot[]): string[] {
+  const nodes = new SetsByKey<string, string>();
+  for (const { node, parent } of actors) if (parent !== undefined) nodes.add(keyOf(parent), node);
+  return actors.filter((actor) => nodes.of(keyOf(actor)).size > 1).map(actorText);
+}
+
+/** Returns all registrations in their original order. Those that were in flight follow the others. */
+function offersOf(
+  actors: readonly ActorSnapshot[],
+  { channels }: SystemSnapshot,
+  detailsOf: (actor: ActorSnapshot) => ActorDetails,
+): Offer[] {
+  const inFlight = new Map<string, number>();
+  for (const { messages } of channels)
+    for (const each of messages) {
+      if (each.type !== 'control' || each.op !== 'offer') continue;
+      const { key, ref } = each.message as { readonly key: string; readonly ref: ActorAddress };
+      inFlight.set(`${keyOf(ref)} ${key}`, inFlight.size);
+    }
+  const offers = actors.flatMap((actor) =>
+    actor.offers.map((key, at) => ({
+      key,
+      actor: new ActorAddress(actor.node, actor.id, actor.definition, actor.name),
+      rank: detailsOf(actor).offers?.[at] ?? UNRANKED,
+      arrival: inFlight.get(`${keyOf(actor)} ${key}`) ?? -1,
+    })),
+  );
+  offers.sort((a, b) => a.arrival - b.arrival || a.rank - b.rank);
+  return offers.map(({ key, actor }) => ({ record: 'offer', key, actor }));
 }
 
 function headOf(
@@ -151,34 +221,64 @@ function headOf(
 
 function bodyOf(
   actor: ActorSnapshot,
+  details: ActorDetails,
   takenBack: TakenBack,
   watchers: Body['watchers'],
   hasStoppedPermanently: boolean,
   gone: ReadonlySet<string>,
 ): Body {
   const { node: _n, definition: _d, name: _m, parent: _p, policy: _y, overflow: _o, ...rest } = actor;
-  const { suspended, serving, asks: _a, mailbox, stash, ...body } = rest;
+  const { suspended, serving, asks: _a, mailbox: _b, stash, ...body } = rest;
   return {
     record: 'actor',
     ...body,
+    details,
     watchers,
     hasStoppedPermanently,
     broken: actor.links.filter((other) => gone.has(keyOf(other))),
-    mailbox: mailbox.filter((message) => takenBack.keeps(message)),
+    mailbox: withFiredTimers(actor, details).filter((message) => 'timer' in message || takenBack.keeps(message)),
     stash: stash.filter((message) => takenBack.keeps(message)),
     interrupted:
       suspended === undefined || serving === undefined ? undefined : { serving, asks: takenBack.asksOf(actor) },
   };
 }
 
+/** Returns the mailbox with the messages of timers at their positions. */
+function withFiredTimers({ mailbox, timers }: ActorSnapshot, details: ActorDetails): Body['mailbox'] {
+  if (details.timers === undefined) return mailbox;
+  // The application may have removed or postponed a timer in the snapshot.
+  const names = new Set(
+    timers.filter(({ left, period }) => left === 0 || period !== undefined).map(({ name }) => name),
+  );
+  const fired = details.timers
+    .filter(({ name }) => names.has(name))
+    .flatMap(({ name, queued }) => queued.map((rank) => ({ entry: { timer: name }, rank })));
+  if (fired.length === 0) return mailbox;
+  const ahead = byRank(fired).map(({ entry, rank }, earlier) => ({ entry, rank: rank - earlier }));
+  return byRank([...ahead, ...mailbox.map((entry, rank) => ({ entry, rank }))]).map(({ entry }) => entry);
+}
+
 function childOf(
   { node, id, definition: key, name, argument, policy, parent, offers, overflow }: ActorSnapshot,
+  after: number,
   rootId: number,
   indexOf: (node: string) => number,
 ): ChildElsewhere {
   const [offer] = offers;
   const above = parent?.id ?? rootId;
-  return { record: 'child', parent: above, node: indexOf(node), id, key, name, argument, policy, overflow, offer };
+  return {
+    record: 'child',
+    parent: above,
+    after,
+    node: indexOf(node),
+    id,
+    key,
+    name,
+    argument,
+    policy,
+    overflow,
+    offer,
+  };
 }
 
 /** Returns the keys of the actors whose permanent stop was in flight, to or from their supervisor. */

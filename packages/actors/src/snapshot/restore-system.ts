@@ -60,6 +60,11 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
       { actors: plan.orphans },
       'not restoring actors whose supervisor had stopped when the snapshot was taken',
     );
+  if (plan.unordered.length > 0)
+    kernel.host.log.warn(
+      { actors: plan.unordered },
+      'the snapshot lacks the start order of these supervisors, so their children are restored in the order of their nodes',
+    );
   const addresses = new RestoredAddresses(kernel.nodes.all, snapshot.definitions);
   await onAll(plan, (node) => prepare(kernel, snapshot, addresses, node, ready === undefined));
   try {

@@ -5,7 +5,6 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { Causality } from '../causal/causality.ts';
-import { armTimer } from '../cell/actor-timers.ts';
 import { Cell, Flag } from '../cell/cell.ts';
 import { Chain } from '../collections/chain.ts';
 import { type ActorType, Signal } from '../definition/actor-type.ts';
@@ -18,8 +17,7 @@ import { Stat } from '../kernel/stats.ts';
 import { SHUTDOWN } from '../lifecycle/reason.ts';
 import type { MailboxOptions, MailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { MessageQueue } from '../mailbox/message-queue.ts';
-import { Topics } from '../naming/topics.ts';
-import { watchOffers } from '../naming/watches.ts';
+import { Receptionist } from '../naming/receptionist.ts';
 import type { Channel } from '../nodes/control.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
 import { FrameType, ID_MAX, MAIN_NODE } from '../nodes/wire.ts';
@@ -32,12 +30,14 @@ import { interruptionOf } from './interruption.ts';
 import { recordsOf } from './read-records.ts';
 import { isPiece, type Piece } from './record-writer.ts';
 import { RestoredRefs } from './recorded-refs.ts';
-import type { Body, ChildElsewhere, Head, Resent } from './restore-plan.ts';
+import type { Body, ChildElsewhere, Head, PlanRecord, Resent } from './restore-plan.ts';
 import { suspendedError } from './restore-system.ts';
+import { RestoredTies, requeueTimer } from './restored-ties.ts';
 import type { MessageOf, RestoreMessage } from './snapshot-control.ts';
 import { restoreMessages } from './snapshot-messages.ts';
 import { Snapshots } from './snapshots.ts';
 import type { DefinitionSnapshot, MessageSnapshot, SuspendedActor } from './system-snapshot.ts';
+import { heartbeat, unwatched } from './unwatched.ts';
 
 /** The restart reason for an actor that was in the failed state when the snapshot was taken. */
 const WHILE_RESTORED = { kind: 'error', error: undefined } as const;
@@ -53,10 +53,12 @@ export class Restoring {
   private readonly cells = new Map<number, Cell>();
   private bodies: (readonly [cell: Cell, body: Body, resumeCore: (() => void) | undefined])[] = [];
   private resent: Resent[] = [];
+  private readonly ties: RestoredTies;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
-    this.channel = kernel.control.register(restoreMessages(this, kernel.use(Snapshots)));
+    this.channel = kernel.control.register(restoreMessages(this));
+    this.ties = new RestoredTies(kernel);
   }
 
   /** @throws (rejects) TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED */
@@ -79,14 +81,15 @@ export class Restoring {
     this.mustBe(from, 'prepare');
     this.step = 'create';
     const { kernel, heads } = this;
-    // Keep the original start order, which determines the order in which supervisors stop their children.
-    for (const head of heads) this.cells.set(head.id, this.make(head));
-    for (const head of heads) this.attach(head);
-    kernel.lifecycle.skipTo(lastId);
-    // Restored states may have refs to stopped actors. Reserve their ids, also for this node's later incarnations.
-    kernel.refs.count(lastId);
-    this.resumeFrom(stamp);
-    this.decode();
+    unwatched(kernel, () => {
+      for (const head of heads) this.cells.set(head.id, this.make(head));
+      for (const { id, parent } of heads) (this.cells.get(id) as Cell).parent = this.parentOf(...parent);
+      kernel.lifecycle.skipTo(lastId);
+      // Restored states may have refs to stopped actors. Reserve their ids, also for this node's later incarnations.
+      kernel.refs.count(lastId);
+      this.resumeFrom(stamp);
+      this.attachAll(this.decode());
+    });
     for (const { id, name, parent } of heads) {
       if (name === undefined) continue;
       const claim = await kernel.ports.names.claim(name, parent[0]);
@@ -100,7 +103,10 @@ export class Restoring {
   begin(from: number): void {
     this.mustBe(from, 'create');
     this.step = 'over';
-    for (const { to, message } of this.resent) this.resend(to, message);
+    unwatched(this.kernel, () => {
+      for (const { to, message } of this.resent) this.resend(to, message);
+      this.ties.start();
+    });
     for (const each of this.bodies) this.proceed(...each);
     // Break links last, because that may stop other actors, which must have resumed by then.
     for (const [{ ref }, { broken }] of this.bodies)
@@ -108,6 +114,16 @@ export class Restoring {
     this.bodies = [];
     this.resent = [];
     this.cells.clear();
+    this.kernel.use(Snapshots).releaseOthers();
+  }
+
+  /** Ends the incarnations of the created actors, so that no hook runs when the system stops. */
+  abort(from: number): void {
+    if (from !== MAIN_NODE) return;
+    for (const cell of this.cells.values()) {
+      cell.flags |= Flag.Failed;
+      cell.state = undefined;
+    }
     this.kernel.use(Snapshots).releaseOthers();
   }
 
@@ -204,10 +220,18 @@ export class Restoring {
     return cell;
   }
 
-  private attach({ id, parent: [node, above] }: Head): void {
+  /** Gives the supervisors their children in the original start order, which determines how they stop and restart. */
+  private attachAll(remote: readonly ChildElsewhere[]): void {
+    let next = 0;
+    for (const cell of this.cells.values()) {
+      while ((remote[next]?.after ?? cell.serial) < cell.serial) this.adopt(remote[next++] as ChildElsewhere);
+      this.attach(cell);
+    }
+    for (const child of remote.slice(next)) this.adopt(child);
+  }
+
+  private attach(cell: Cell): void {
     const { kernel } = this;
-    const cell = this.cells.get(id) as Cell;
-    cell.parent = this.parentOf(node, above);
     if (cell.parent instanceof Cell) (cell.parent.extra.children ??= new Chain()).add(cell);
     else kernel.guests.add(cell);
     if (!kernel.observers.isEmpty) kernel.observers.tell({ type: 'started', actor: cell.ref });
@@ -221,14 +245,19 @@ export class Restoring {
     return parent;
   }
 
-  private decode(): void {
+  /** @returns the remote children, in start order */
+  private decode(): ChildElsewhere[] {
+    const { kernel } = this;
+    const children: ChildElsewhere[] = [];
     // Addresses decode to live refs, since all local actors exist by now.
-    for (const each of recordsOf(this.pieces.splice(0), new RestoredRefs(this.kernel, this.interfaces))) {
-      const record = each as Body | ChildElsewhere | Resent;
+    for (const each of recordsOf(this.pieces.splice(0), new RestoredRefs(kernel, this.interfaces))) {
+      const record = each as PlanRecord;
       if (record.record === 'resent') this.resent.push(record);
-      else if (record.record === 'child') this.adopt(record);
-      else this.fill(this.cells.get(record.id) as Cell, record);
+      else if (record.record === 'child') children.push(record);
+      else if (record.record === 'actor') this.fill(this.cells.get(record.id) as Cell, record);
+      else kernel.use(Receptionist).offerHere(record.key, record.actor as unknown as ActorRef);
     }
+    return children;
   }
 
   private adopt({ parent, node, id, key, name, argument, policy, overflow, offer }: ChildElsewhere): void {
@@ -256,14 +285,18 @@ export class Restoring {
     cell.argument = body.argument;
     cell.state = body.state;
     if (beginsAgain(body)) cell.flags |= Flag.Failed;
+    else if (body.details.timerSerial) kernel.lifecycle.contextOf(cell).timerSerial = body.details.timerSerial;
     if (body.behaviours.length > 0) {
       cell.extra.behaviour = [...body.behaviours];
       cell.handlers = type.behaviours.get(body.behaviours.at(-1) as string) as typeof cell.handlers;
     }
     if (body.interrupted !== undefined) cell.signal(Signal.Resume, interruptionOf(body.interrupted));
     for (const { signal, payload } of body.signals) if (signal !== 'step') cell.signal(signalOf(signal), payload);
-    for (const message of body.mailbox)
-      this.put(cell, message, (kind, payload, sender) => cell.enqueue(kind, payload, sender));
+    this.ties.add(cell, body, (kind) => this.kindOf(cell, kind));
+    for (const message of body.mailbox) {
+      if ('timer' in message) requeueTimer(cell, message.timer);
+      else this.put(cell, message, (kind, payload, sender) => cell.enqueue(kind, payload, sender));
+    }
     // Queue core steps behind the mailbox. That is valid because the events that they report can take any amount of
     // time.
     for (const { signal, payload } of body.signals) if (signal === 'step') cell.signalBehind(signalOf(signal), payload);
@@ -276,8 +309,6 @@ export class Restoring {
     for (const other of body.links as unknown as ActorRef[]) kernel.links.restored(cell, other);
     for (const [node, watcher] of body.watchers) kernel.monitors.monitorFrom(node, watcher, body.id);
     for (const key of body.offers) kernel.ports.offers.offer(cell, key);
-    for (const { topic, kind } of body.topics)
-      kernel.use(Topics).subscribe({ name: topic }, cell, this.kindOf(cell, kind));
     this.bodies.push([cell, body, body.core && this.withCore(cell, body.core)]);
   }
 
@@ -330,18 +361,11 @@ export class Restoring {
   }
 
   private proceed(cell: Cell, body: Body, resumeCore: (() => void) | undefined): void {
-    const { timers, monitors, watches } = body;
-    const { kernel } = this;
     if ((cell.flags & Flag.Stopped) !== 0) return;
-    const now = kernel.timers.now();
-    for (const { name, left, period, kind, payload } of timers)
-      armTimer(cell, name, now + left, period, this.kindOf(cell, kind), payload);
-    for (const target of monitors as unknown as ActorRef[]) kernel.monitors.monitor(cell, target);
+    heartbeat(this.kernel);
     resumeCore?.();
     cell.flags &= ~Flag.Blocked;
     if (beginsAgain(body)) return body.hasStoppedPermanently ? undefined : this.startAgain(cell);
-    for (const { key, kind } of watches)
-      watchOffers(kernel.lifecycle.contextOf(cell), { key, kind: this.kindOf(cell, kind) });
     cell.wake();
   }
 

@@ -1,6 +1,7 @@
 /** The control messages of snapshots and restores. A snapshot's initiator is the node on which it was requested. */
 
 import type { Lane } from '../nodes/wire.ts';
+import type { NodeOrder } from './actor-details.ts';
 import type { Piece, SentPiece } from './record-writer.ts';
 import type { Head } from './restore-plan.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
@@ -43,6 +44,8 @@ export type SnapshotMessage =
       readonly lastId: number;
       readonly root: number;
       readonly stamp: unknown;
+      /** A release before 0.6 neither sends nor reads it. */
+      readonly order?: NodeOrder | undefined;
     }
   /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */
   | { readonly op: 'snapshot-refused'; readonly id: string; readonly why: AbortReason; readonly of: string }
@@ -112,7 +115,7 @@ export type RestoreMessage =
     }
   | { readonly op: 'restore-create'; readonly lastId: number; readonly stamp: unknown }
   | { readonly op: 'restore-begin' }
-  /** The restore was aborted. Unblock the lanes, because stopping actors wait for their remote children. */
+  /** The restore was aborted. Discard the states, and unblock the lanes, because stopping actors wait for their remote children. */
   | { readonly op: 'restore-over' };
 
 /** The snapshot or restore message with a given `op`. */

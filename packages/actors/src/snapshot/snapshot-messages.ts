@@ -23,6 +23,18 @@ const head = record([
   ['policy', policy],
   ['behaviours', listOf(text)],
 ]);
+const order = record([
+  ['children', listOf(isCount)],
+  [
+    'offers',
+    listOf(
+      record([
+        ['key', text],
+        ['actors', listOf(isCount)],
+      ]),
+    ),
+  ],
+]);
 
 export function snapshotMessages(snapshots: Snapshots): MessageSpecs<SnapshotMessage> {
   return {
@@ -45,7 +57,7 @@ export function snapshotMessages(snapshots: Snapshots): MessageSpecs<SnapshotMes
       handle: (from, part) => snapshots.onPart(from, part),
     },
     'snapshot-done': {
-      fields: [id, ['pieces', isCount], ['lastId', isCount], ['root', isCount]],
+      fields: [id, ['pieces', isCount], ['lastId', isCount], ['root', isCount], ['order', optional(order)]],
       throwsIfBusy: true,
       handle: (from, done) => snapshots.onDone(from, done),
     },
@@ -58,7 +70,7 @@ export function snapshotMessages(snapshots: Snapshots): MessageSpecs<SnapshotMes
   };
 }
 
-export function restoreMessages(restoring: Restoring, snapshots: Snapshots): MessageSpecs<RestoreMessage> {
+export function restoreMessages(restoring: Restoring): MessageSpecs<RestoreMessage> {
   return {
     'restore-part': {
       fields: [
@@ -74,6 +86,6 @@ export function restoreMessages(restoring: Restoring, snapshots: Snapshots): Mes
       handle: (from, { lastId, stamp }) => restoring.create(from, lastId, stamp),
     },
     'restore-begin': { fields: [], handle: (from) => restoring.begin(from) },
-    'restore-over': { fields: [], handle: () => snapshots.releaseOthers() },
+    'restore-over': { fields: [], handle: (from) => restoring.abort(from) },
   };
 }

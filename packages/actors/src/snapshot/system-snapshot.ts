@@ -10,9 +10,10 @@ import type { Milliseconds } from '../host/host.ts';
 import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { ActorAddress } from './actor-address.ts';
+import type { DetailsOfActor } from './actor-details.ts';
 import type { CoreRecord } from './core-record.ts';
 
-/** The version of the snapshot format. It increases whenever the format changes. */
+/** The version of the snapshot format. It increases when an earlier release can no longer read it. */
 export const SYSTEM_SNAPSHOT_VERSION = 7;
 
 /**
@@ -41,6 +42,8 @@ export interface SystemSnapshot {
   readonly channels: readonly ChannelOfNodes[];
   /** The actors that cannot simply be resumed, each with the reason. */
   readonly suspended: readonly SuspendedActor[];
+  /** @internal The order of children, timers and registrations. Keep it when you copy a snapshot, as a spread does. */
+  readonly details?: readonly DetailsOfActor[] | undefined;
 }
 
 /** A node in a snapshot. */

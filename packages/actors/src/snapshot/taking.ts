@@ -6,6 +6,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
+import type { NodeOrder } from './actor-details.ts';
 import { clusterNames } from './node-numbers.ts';
 import { type Piece, receivedPiece } from './record-writer.ts';
 import { snapshotOf } from './recorded-snapshot.ts';
@@ -21,6 +22,7 @@ interface Part {
   readonly pieces: Piece[];
   lastId: number | undefined;
   stamp: unknown;
+  order?: NodeOrder | undefined;
   /** These two are set only in a cluster snapshot. */
   readonly process?: string;
   root?: number;
@@ -83,7 +85,7 @@ export class Taking {
     part.pieces.push(piece);
   }
 
-  onDone(from: number, { pieces, lastId, root, stamp }: MessageOf<'snapshot-done'>): void {
+  onDone(from: number, { pieces, lastId, root, stamp, order }: MessageOf<'snapshot-done'>): void {
     const part = this.parts.get(from);
     const clock = this.clusterNames ? undefined : Causality.of(this.kernel)?.clock;
     if (part === undefined || part.lastId !== undefined || clock?.isStamp(stamp, from) === false)
@@ -93,6 +95,7 @@ export class Taking {
     if (this.clusterNames) part.root = root;
     else if (from === MAIN_NODE) this.root = root;
     part.lastId = lastId;
+    part.order = order;
     part.stamp = clock === undefined ? undefined : stamp;
     for (const { lastId } of this.parts.values()) if (lastId === undefined) return;
     this.over();

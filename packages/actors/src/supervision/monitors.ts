@@ -15,8 +15,9 @@ import type { ActorRef } from '../send/ref.ts';
 
 export class Monitors {
   private readonly kernel: Kernel;
-  /** The targets that each local actor monitors. */
-  private readonly monitored = new SetsByKey<Cell, ActorRef>();
+  /** The targets that each local actor monitors, each with the monitor's rank among those of this node. */
+  private readonly monitored = new Map<Cell, Map<ActorRef, number>>();
+  private ranks = 0;
   /** For each remote target, the local actors that monitor it. */
   private readonly remote = new SetsByKey<ActorRef, Cell>();
   private readonly quota: NodeQuota;
@@ -26,15 +27,17 @@ export class Monitors {
     this.quota = new NodeQuota(kernel, 'monitors');
   }
 
-  targetsOf(watcher: Cell): Iterable<ActorRef> {
-    return this.monitored.of(watcher);
+  targetsOf(watcher: Cell): ReadonlyMap<ActorRef, number> | undefined {
+    return this.monitored.size === 0 ? undefined : this.monitored.get(watcher);
   }
 
   monitor(watcher: Cell, target: ActorRef): void {
-    this.monitored.add(watcher, target);
+    const targets = this.monitored.get(watcher) ?? new Map<ActorRef, number>();
+    this.monitored.set(watcher, targets);
+    if (!targets.has(target)) targets.set(target, this.ranks++);
     if (target.isAbsent)
       this.kernel.recovery.whenSettled(target.id, () => {
-        if (!this.monitored.has(watcher, target)) return;
+        if (!this.targetsOf(watcher)?.has(target)) return;
         if (target.cell === undefined) this.tellDown(watcher, target, NORMAL);
         else this.monitor(watcher, target);
       });
@@ -52,7 +55,7 @@ export class Monitors {
   }
 
   demonitor(watcher: Cell, target: ActorRef): void {
-    this.monitored.delete(watcher, target);
+    this.remove(watcher, target);
     if (target.cell === undefined) {
       this.remote.delete(target, watcher);
       if (!target.isAbsent && this.kernel.isUp(target.nodeIndex))
@@ -113,7 +116,8 @@ export class Monitors {
 
   /** Removes the monitors that the incarnation set. */
   incarnationEnded(cell: Cell): void {
-    for (const target of this.monitored.of(cell)) this.demonitor(cell, target);
+    const targets = this.targetsOf(cell);
+    if (targets !== undefined) for (const target of targets.keys()) this.demonitor(cell, target);
   }
 
   stopped(cell: Cell, reason: StopReason): void {
@@ -135,9 +139,14 @@ export class Monitors {
     for (const ref of this.remote.keys()) if (ref.nodeIndex === node) this.refIsDead(ref, reason);
   }
 
+  private remove(watcher: Cell, target: ActorRef): void {
+    const targets = this.monitored.get(watcher);
+    if (targets?.delete(target) && targets.size === 0) this.monitored.delete(watcher);
+  }
+
   private tellDown(watcher: Cell, ref: ActorRef, reason: StopReason): void {
     watcher.record();
-    this.monitored.delete(watcher, ref);
+    this.remove(watcher, ref);
     if (watcher.type.spec.signals?.down === undefined) {
       this.kernel.host.log.warn(
         { actor: watcher.toString(), of: ref.toString() },

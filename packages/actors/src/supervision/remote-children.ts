@@ -214,6 +214,10 @@ export class RemoteChildren {
     await new Promise<void>((resolve) => this.onNoneLost.push({ node, resolve }));
   }
 
+  *all(): Iterable<RemoteChild> {
+    for (const children of this.byNode.values()) yield* children.values();
+  }
+
   find(node: number, id: number): RemoteChild | undefined {
     return this.byNode.get(node)?.get(id);
   }
