@@ -54,7 +54,7 @@ export interface NatsOptions extends NatsConnectionOptions, ClusterProcessOption
   /**
    * The number of JetStream replicas of the view log, from 1 to 5. It applies when the first process creates the log.
    *
-   * @default 3 if the servers form a NATS cluster, and otherwise 1
+   * @default 3 if the JetStream servers form a NATS cluster, and otherwise 1
    */
   readonly replicas?: number;
 }

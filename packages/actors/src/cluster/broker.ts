@@ -56,6 +56,8 @@ export interface BrokerConnection {
    * announces a change. It is undefined while the server is about to stop.
    */
   readonly topology: { readonly id: string } | undefined;
+  /** The server's reason, while it denies the connection a subject. The connection recovers once that is permitted. */
+  readonly denial?: string | undefined;
   /**
    * Sends a message to the subscribers on other connections. The message may be dropped without an error while the
    * connection is down or closed. The caller must not change `data` afterwards.

@@ -139,12 +139,14 @@ export function write(
   messages: number,
   out: AssociationEffects,
 ): void {
-  const { session, options } = state;
+  const { session } = state;
+  // The size may shrink at any time, so it is read once.
+  const { segmentBytes } = state.options;
   const queue = isControl ? session.control : session.data;
   const isFirst = session.written === 0;
-  for (let start = 0; start < bytes.length; start += options.segmentBytes) {
-    const isLast = start + options.segmentBytes >= bytes.length;
-    const part = isLast && start === 0 ? bytes : bytes.subarray(start, start + options.segmentBytes);
+  for (let start = 0; start < bytes.length; start += segmentBytes) {
+    const isLast = start + segmentBytes >= bytes.length;
+    const part = isLast && start === 0 ? bytes : bytes.subarray(start, start + segmentBytes);
     queue.push({ isControl, isLast, bytes: part, order: ++session.written, messages: isLast ? messages : 0 });
   }
   if (isControl) session.controlBytes += bytes.length;

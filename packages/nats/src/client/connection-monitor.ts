@@ -7,6 +7,11 @@ import type { BrokerConnectOptions, ConnectionTiming } from '@troupe/actors';
 /** The client's own pings would count a pong that waits behind data as a failure, so they are all but turned off. */
 export const CLIENT_PING_INTERVAL: number = 2 ** 30;
 
+interface ClientInternals {
+  readonly options: NodeConnectionOptions;
+  readonly protocol: { readonly servers: { getServers(): { lastConnect: number }[] } };
+}
+
 /** Watches a connection until it closes. */
 export function monitor(
   connection: NatsConnection,
@@ -14,9 +19,11 @@ export function monitor(
   timing: ConnectionTiming,
 ): void {
   // The client has no public way to change its timeout. It reads both options from here before each attempt.
-  const { options } = connection as unknown as { readonly options: NodeConnectionOptions };
+  const { options, protocol } = connection as unknown as ClientInternals;
   let outage: { readonly since: number; readonly jitter: number } | undefined;
   options.reconnectDelayHandler = () => {
+    // The client counts the delay from the last attempt by the wall clock, which may have been set back since.
+    for (const server of protocol.servers.getServers()) server.lastConnect = Math.min(server.lastConnect, Date.now());
     outage ??= { since: performance.now(), jitter: Math.random() };
     const downFor = performance.now() - outage.since;
     options.timeout = timing.handshakeTimeout(downFor);

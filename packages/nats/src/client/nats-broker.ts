@@ -69,7 +69,7 @@ async function openConnection(settings: NatsSettings, connectOptions: BrokerConn
       // The client forgets a server that is down during the first connect, unless another server advertises it later.
       if (!connection.getServers().some(({ gossiped }) => gossiped)) connection.setServers([...servers]);
       monitor(connection, connectOptions, timing);
-      return new ClientConnection(connection, (error) => permissionError(client, error, settings));
+      return new ClientConnection(connection, connectOptions, (error) => permissionError(client, error, settings));
     } catch (error) {
       const isInconclusive = error instanceof client.TimeoutError || isReset(error);
       if (!isInconclusive || performance.now() >= until) throw connectError(client, error, servers, connectTimeout);
@@ -91,27 +91,32 @@ function isReset(error: unknown): boolean {
 /** @throws TROUPE_CLUSTER_AUTH */
 function authenticatorOf(client: Client, { nkey, credsFile }: NatsSettings): Authenticator | undefined {
   if (nkey === undefined && credsFile === undefined) return undefined;
-  let content: Uint8Array = Buffer.from(nkey ?? '');
-  const readCreds = (): Uint8Array => {
+  let lastValid: Authenticator | undefined;
+  // The client closes permanently if an authenticator throws.
+  const authenticator: Authenticator = (nonce) => {
     try {
-      // The client's parser accepts only Unix line ends, and needs one after the last line.
-      content = Buffer.from(`${readFileSync(credsFile as string, 'utf8').replaceAll('\r\n', '\n')}\n`);
+      const current =
+        credsFile === undefined
+          ? client.nkeyAuthenticator(Buffer.from(nkey as string))
+          : client.credsAuthenticator(readCreds(credsFile));
+      const credentials = current(nonce);
+      lastValid = current;
+      return credentials;
     } catch {
-      // Keep the last content while the file is being replaced. The first read is checked below.
+      // The file may be missing or incomplete while it is being replaced.
+      if (lastValid !== undefined) return lastValid(nonce);
+      // The option is not shown, because it may hold the file's content by mistake.
+      const problem =
+        nkey === undefined ? 'credsFile is not the path of a readable credentials file' : 'nkey is not a valid seed';
+      throw clusterError('TROUPE_CLUSTER_AUTH', `Cannot connect to NATS: ${problem}.`);
     }
-    return content;
   };
-  const authenticator = nkey === undefined ? client.credsAuthenticator(readCreds) : client.nkeyAuthenticator(content);
-  try {
-    authenticator('check');
-    return authenticator;
-  } catch {
-    // The option is not shown, because it may hold the file's content by mistake.
-    const problem =
-      nkey === undefined ? 'credsFile is not the path of a readable credentials file' : 'nkey is not a valid seed';
-    throw clusterError('TROUPE_CLUSTER_AUTH', `Cannot connect to NATS: ${problem}.`);
-  }
+  authenticator('check');
+  return authenticator;
 }
+
+/** The client's parser accepts only Unix line ends, and needs one after the last line. */
+const readCreds = (path: string): Uint8Array => Buffer.from(`${readFileSync(path, 'utf8').replaceAll('\r\n', '\n')}\n`);
 
 function permissionError(client: Client, error: unknown, { name }: NatsSettings): Error | undefined {
   if (!(error instanceof client.PermissionViolationError)) return undefined;

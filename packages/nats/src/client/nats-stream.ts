@@ -5,6 +5,7 @@
  * stream's leader. Key-value updates and direct reads are not.
  */
 
+import type { StreamConfig } from '@nats-io/jetstream';
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { BrokerStream, BrokerStreamOptions } from '@troupe/actors';
 
@@ -12,9 +13,13 @@ import type { BrokerStream, BrokerStreamOptions } from '@troupe/actors';
 const MAX_BYTES_REQUIRED = 10_113;
 /** The codes for an append at the wrong position. Newer servers use the second while another append is in flight. */
 const WRITE_CONFLICTS = [10_071, 10_164];
+/** The code for several replicas on a server that is not in a cluster. */
+const REPLICAS_NOT_SUPPORTED = 10_074;
 const STREAM_NOT_FOUND = 10_059;
 /** The size to request from such an account, which reserves it. It holds several of the largest messages. */
 const BYTES_MAX = 4 * 1024 * 1024;
+
+type Config = Partial<StreamConfig> & Pick<StreamConfig, 'name' | 'num_replicas'>;
 
 export class NatsStream implements BrokerStream {
   private readonly connection: NatsConnection;
@@ -47,11 +52,7 @@ export class NatsStream implements BrokerStream {
     const { manager, hasCode, storage } = await this.open();
     if (position === 0) {
       const config = { name, subjects: [subject], max_msgs: entriesMax, storage, num_replicas: this.replicas };
-      const added = manager.streams.add(config).catch((error) => {
-        if (error?.code !== MAX_BYTES_REQUIRED) throw error;
-        return manager.streams.add({ ...config, max_bytes: BYTES_MAX });
-      });
-      await added.catch(async (error) => {
+      await this.create(config).catch(async (error) => {
         // Another process, or the operator, may have created it with other settings.
         await manager.streams.info(name).catch(() => Promise.reject(error));
       });
@@ -65,6 +66,19 @@ export class NatsStream implements BrokerStream {
       if (WRITE_CONFLICTS.some((code) => hasCode(error, code))) return undefined;
       throw error;
     }
+  }
+
+  /** Adapts the configuration to what the server requires. */
+  private async create(config: Config): Promise<unknown> {
+    const { manager } = await this.open();
+    return await manager.streams.add(config).catch((error) => {
+      if (error?.code === MAX_BYTES_REQUIRED && config.max_bytes === undefined)
+        return this.create({ ...config, max_bytes: BYTES_MAX });
+      // A leaf node reports a cluster name, even if its hub is a single server.
+      if (error?.code === REPLICAS_NOT_SUPPORTED && this.options.replicas === undefined && config.num_replicas > 1)
+        return this.create({ ...config, num_replicas: 1 });
+      throw error;
+    });
   }
 
   private open(): ReturnType<typeof openClient> {

@@ -15,16 +15,14 @@ import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
 import { createNodeTableMemory } from '../node/node-table.ts';
+import { createSegmentSize } from '../node/segment-size.ts';
 import { shareConnection } from '../node/shared-bus.ts';
 import type { Settings } from '../settings.ts';
 import { groupsOf } from '../status.ts';
-import { HEADER_BYTES_MAX } from '../wire/packet.ts';
 import { Directory } from './directory.ts';
 import { BrokerFailureDetector } from './failure-detector.ts';
 import { MembershipDriver } from './membership-driver.ts';
 
-/** Twice the size of a batch, so that only large messages are fragmented. */
-const SEGMENT_BYTES_MAX = 128 * 1024;
 /** How long a process with the same name may take to answer before it counts as dead, in milliseconds. */
 const NAME_TIMEOUT = 2_000;
 /** How long a process that stops waits for its last messages to be acknowledged, in milliseconds. */
@@ -70,7 +68,6 @@ async function connectMain(
     }-${broker.newId(8)}`;
   const settings = { ...given, process: given.process || newName() };
   const connection = await broker.connect(connectOptionsOf(settings, `${settings.process}/main`));
-  const segmentBytes = Math.min(SEGMENT_BYTES_MAX, connection.info.maxPayload - HEADER_BYTES_MAX);
   try {
     await claimName(connection, settings);
   } catch (error) {
@@ -80,6 +77,7 @@ async function connectMain(
   const self = { process: settings.process, incarnation: broker.newId(8), secret: broker.newId(32) };
   const table = createNodeTableMemory(simulated && SIMULATED_NODES_MAX);
   const featureLevel = new Int32Array(new SharedArrayBuffer(4));
+  const segmentBytes = createSegmentSize();
   return new MainNetwork(
     adapter,
     connection,
@@ -122,7 +120,7 @@ class MainNetwork implements actors.ClusterConnection {
     this.adapter = adapter;
     this.setup = setup;
     this.topics = topics;
-    this.node = new ClusterNode(setup, 1, new BrokerBus(setup.settings, adapter.broker, connection));
+    this.node = new ClusterNode(setup, 1, new BrokerBus(setup, adapter.broker, connection));
     this.node.onAllow = (entry) => this.allow(entry);
   }
 

@@ -7,6 +7,7 @@ import type { Settings } from '../settings.ts';
 import { monitorConnection } from './broker-health.ts';
 import { type Bus, type BusState, ClusterNode, type NodeSetup } from './cluster-node.ts';
 import { ClusterTimers } from './cluster-timers.ts';
+import { fitSegmentSize } from './segment-size.ts';
 import { sharesConnection, useMainConnection } from './shared-bus.ts';
 
 /** The delay before a worker node tries to connect again, in milliseconds. */
@@ -14,12 +15,13 @@ const RETRY = 500;
 
 /** Creates a worker thread's side of the cluster. In a simulation, the host's broker replaces `broker`. */
 export function workerNode(setup: NodeSetup, life: number, broker: Broker): NodeNetwork {
-  return new ClusterNode(setup, life, new BrokerBus(setup.settings, broker));
+  return new ClusterNode(setup, life, new BrokerBus(setup, broker));
 }
 
 export class BrokerBus implements Bus {
   state: BusState = 'connecting';
   private readonly settings: Settings;
+  private readonly segmentBytes: Int32Array;
   private readonly broker: Broker;
   private readonly subjects: Subjects;
   private connection: BrokerConnection | undefined;
@@ -27,9 +29,10 @@ export class BrokerBus implements Bus {
   private kernel!: Kernel;
 
   /** Without a connection, the bus opens its own, and drops packets until then. */
-  constructor(settings: Settings, broker: Broker, connection?: BrokerConnection) {
+  constructor({ settings, segmentBytes }: NodeSetup, broker: Broker, connection?: BrokerConnection) {
     this.broker = broker;
     this.settings = settings;
+    this.segmentBytes = segmentBytes;
     this.subjects = subjectsOf(settings.name);
     this.connection = connection;
   }
@@ -41,11 +44,15 @@ export class BrokerBus implements Bus {
       this.state = 'connected';
       return;
     }
-    monitorConnection(kernel, this.settings.broker.name, () => this.state === 'connected');
+    monitorConnection(kernel, this.settings.broker.name, () =>
+      this.state === 'connected' ? this.connection : undefined,
+    );
     const subscribe = (connection: BrokerConnection): void => {
       this.connection = connection;
       this.state = 'connected';
+      fitSegmentSize(this.segmentBytes, connection.info);
       connection.onStatus(({ type }) => {
+        if (type === 'reconnect') fitSegmentSize(this.segmentBytes, connection.info);
         if (type !== 'error') this.state = type === 'reconnect' ? 'connected' : 'connecting';
       });
       connection.subscribe(this.subjects.node(id), receive);
@@ -60,7 +67,7 @@ export class BrokerBus implements Bus {
       this.publishOnMain?.(to, packet);
       this.connection?.publish(this.subjects.node(to), packet);
     } catch (error) {
-      // The server may have a lower max_payload than the one that this process first connected to.
+      // The segment may have been cut for a server with a higher max_payload.
       this.kernel.refusals.add('an outbound packet', { err: error });
     }
   }

@@ -1,6 +1,6 @@
 /** Reports the connection of each node, and the membership view, in `system.health`. */
 
-import type { HealthState, Kernel } from '@troupe/actors';
+import type { BrokerConnection, HealthState, Kernel } from '@troupe/actors';
 import { Monitor } from '@troupe/actors/host';
 
 function addCheck(kernel: Kernel, name: string, assess: () => readonly [HealthState, string]): void {
@@ -12,12 +12,15 @@ function addCheck(kernel: Kernel, name: string, assess: () => readonly [HealthSt
 }
 
 /** For a node that has a connection of its own. */
-export function monitorConnection(kernel: Kernel, broker: string, isConnected: () => boolean): void {
-  addCheck(kernel, 'connection', () =>
-    isConnected()
+export function monitorConnection(kernel: Kernel, broker: string, connected: () => BrokerConnection | undefined): void {
+  addCheck(kernel, 'connection', () => {
+    const connection = connected();
+    if (connection === undefined) return ['not-ready', `The node is not connected to ${broker}.`];
+    const { denial } = connection;
+    return denial === undefined
       ? ['ok', `The node is connected to ${broker}.`]
-      : ['not-ready', `The node is not connected to ${broker}.`],
-  );
+      : ['degraded', `${broker} denies the node a subject (${denial}). Correct the permissions of its user.`];
+  });
 }
 
 /** Actors and protocols work without the view, so a process that is not in it stays ready. */

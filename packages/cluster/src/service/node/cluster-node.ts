@@ -26,7 +26,8 @@ export interface NodeSetup {
   readonly table: NodeTableMemory;
   /** One number in shared memory: the lowest feature level in the cluster. The main node writes it. */
   readonly featureLevel: Int32Array;
-  readonly segmentBytes: number;
+  /** One number in shared memory. See `segment-size.ts`. */
+  readonly segmentBytes: Int32Array;
   readonly allowed: readonly Allowed[];
   /** The incarnations of the other processes that send heartbeats. */
   readonly peers: readonly string[];
@@ -135,7 +136,15 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       kernel,
       addresses,
       gate: new Gate(kernel, this.allowed, addresses),
-      options: { segmentBytes, windowBytes: CREDIT_BYTES, retransmitTicks: 3, keepAliveTicks, timeoutTicks },
+      options: {
+        get segmentBytes() {
+          return Atomics.load(segmentBytes, 0);
+        },
+        windowBytes: CREDIT_BYTES,
+        retransmitTicks: 3,
+        keepAliveTicks,
+        timeoutTicks,
+      },
       publish: (link, packet, isHandshake) =>
         this.bus.publish(link.id, encodePacket(from, packet, isHandshake ? handshake : undefined)),
       isPeer: (link) => this.peers.has(incarnationOf(link.id)),

@@ -74,7 +74,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     self: { process: 'a', incarnation: 'a'.repeat(16), secret: 'secret' },
     table: createNodeTableMemory(),
     featureLevel: new Int32Array(1),
-    segmentBytes: 65_536,
+    segmentBytes: Int32Array.of(65_536),
     allowed: [allowedOf(Open)],
     peers: [ID.slice(0, 16)],
   };
