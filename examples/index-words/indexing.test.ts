@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { createSystem } from 'troupe';
+import { createSystem, TroupeError } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { buildIndex, type Index } from './indexing.ts';
 import { differences, plainCount } from './plain-count.ts';
@@ -52,6 +52,15 @@ describe('the index of a folder', () => {
     expect(pieces.retried).toBeGreaterThan(0);
     expect(doneAtDeath).toBeGreaterThanOrEqual(0.5);
     expect(done).toBe(1);
+  });
+
+  it('gives up on a piece whose node goes down every time', async () => {
+    const down = new TroupeError('TROUPE_NODE_DOWN', 'Node n1 is down.');
+    const reader = { node: 'n1', ask: { count: () => Promise.reject(down) } };
+    const failing = { nodes: ['n1'], spawn: async () => reader, whenUp: async () => {} };
+    await expect(
+      buildIndex(failing as never, { folder, isAll: false, kill: undefined, signal: never, onProgress: () => {} }),
+    ).rejects.toThrow(/^Gave up on the piece with .*\.txt after 3 attempts\. Node n1 is down/);
   });
 
   it('rejects with the abort reason when it is interrupted', async () => {

@@ -42,25 +42,30 @@ export class Index {
 
 /** The asks in flight to each reader, so that it never waits for its next piece. */
 const ASKS_PER_READER = 2;
+/** How long a reader may take for a piece, in milliseconds. A piece without separators can be a whole large file. */
+export const PIECE_TIMEOUT = 60_000;
+/** A piece that ends its node every time must not be retried for ever. */
+const ATTEMPTS_MAX = 3;
 /** The folder is listed this many times as fast as it is read, so its size is known before half of it is read. */
 const LISTING_PACE = 2;
 
-/** @throws (rejects) if the signal aborts, or a node does not come back. */
+/** @throws (rejects) if the signal aborts, a piece cannot be counted, or a node does not come back. */
 export async function buildIndex(system: System, options: IndexingOptions): Promise<Index> {
   const { isAll, kill, signal, onProgress } = options;
   const index = new Index();
   const pieces = listPieces(options, index);
   let killing: Promise<unknown> | undefined;
 
-  async function count(reader: RefOf<typeof Reader>, piece: Piece): Promise<Counted> {
+  async function count(reader: RefOf<typeof Reader>, piece: Piece, attempt = 1): Promise<Counted> {
     try {
-      return await reader.ask.count(piece, { timeout: 60_000 });
+      return await reader.ask.count(piece, { timeout: PIECE_TIMEOUT });
     } catch (error) {
       if (!isTroupeError(error, 'TROUPE_NODE_DOWN')) throw error;
+      if (attempt === ATTEMPTS_MAX) throw givenUp(piece, error);
       // The system restarts the node and its reader, and the ref stays valid.
       await system.whenUp(reader.node);
       index.pieces.retried++;
-      return await count(reader, piece);
+      return await count(reader, piece, attempt + 1);
     }
   }
 
@@ -85,6 +90,13 @@ export async function buildIndex(system: System, options: IndexingOptions): Prom
   killOnce();
   await killing;
   return index;
+}
+
+function givenUp({ slices }: Piece, cause: Error): Error {
+  const { file } = slices.reduce((largest, slice) => (slice.file.size > largest.file.size ? slice : largest));
+  return new Error(`Gave up on the piece with ${file.path} after ${ATTEMPTS_MAX} attempts. ${cause.message}`, {
+    cause,
+  });
 }
 
 function* listPieces({ folder, isAll, pieceBytes }: IndexingOptions, index: Index): Generator<Piece> {

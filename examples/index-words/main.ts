@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { createSystem, type System } from 'troupe';
 import { LiveView } from 'troupe/live';
 import '../textbook/outlive-reader.ts';
-import { buildIndex } from './indexing.ts';
+import { buildIndex, PIECE_TIMEOUT } from './indexing.ts';
 import { type Options, readOptions, USAGE, UsageError } from './options.ts';
 import { plainCount, readOnce } from './plain-count.ts';
 import { progressLine } from './progress-line.ts';
@@ -38,7 +38,8 @@ async function main(args: readonly string[]): Promise<number> {
     // The timeline shows supervision events, so logging is off. Signals are handled above.
     await using system = await createSystem({
       defaults: '0.4',
-      nodes: options.nodes,
+      // A reader blocks its thread while it counts, which is not a hang.
+      nodes: Array.from({ length: options.nodes }, (_, at) => ({ name: `n${at + 1}`, hangTimeout: PIECE_TIMEOUT })),
       logLevel: 'fatal',
       handleSigterm: false,
     });
