@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { parse } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { inspect } from 'node:util';
-import { createSystem } from '@troupe/threads';
+import { createSystem, jsonLogger } from '@troupe/threads';
 import { type Benchmark, type BenchmarkTotals, isBenchmark } from './benchmark.ts';
 import type { Job, JobMessage, Phase } from './job.ts';
 import { applyLoad } from './load.ts';
@@ -11,9 +11,14 @@ import { describe, type Result, type Settings } from './result.ts';
 
 /** The length of the warm-up, as a share of the measuring time. */
 const WARM_UP_SHARE = 0.2;
+/** The most distinct warnings that a result lists. */
+const WARNINGS_MAX = 20;
+/** The level of a warning in a line of the log. */
+const WARN = 40;
 
 const job = JSON.parse(process.argv.pop() as string) as Job;
 const cleanup = new AsyncDisposableStack();
+const warnings = new Set<string>();
 let isExiting = false;
 const stopping = new AbortController();
 for (const event of ['message', 'SIGINT', 'SIGTERM']) process.on(event, () => stopping.abort());
@@ -30,7 +35,17 @@ function send(message: JobMessage): void {
   });
 }
 
+/** Warnings go into the result, once each. Errors go to standard error. */
+function onLogLine(line: string): void {
+  const { level, msg } = JSON.parse(line) as { readonly level: number; readonly msg?: string };
+  if (level > WARN) process.stderr.write(line);
+  else if (warnings.size < WARNINGS_MAX) warnings.add(msg ?? line.trim());
+}
+
 function fail(thrown: unknown): void {
+  // A failure has no result, and a warning may explain it.
+  for (const warning of warnings) process.stderr.write(`Warning: ${warning}\n`);
+  warnings.clear();
   if (!(thrown instanceof Error)) return send({ kind: 'failed', failure: { message: inspect(thrown) } });
   const { name, message, stack, code } = thrown as NodeJS.ErrnoException;
   send({ kind: 'failed', failure: { name, message, code, stack: stack && inspect(thrown) } });
@@ -63,7 +78,7 @@ async function measure(benchmark: Benchmark, settings: Settings): Promise<Result
   const report = (phase: Phase, line?: string): void => send({ kind: 'progress', title, phase, line });
   const nodes = Array.from({ length: settings.nodes }, (_, index) => `n${index + 1}`);
   const payload = randomBytes(job.payload).toString('base64url').slice(0, job.payload);
-  const options = { nodes: nodes.length, logLevel: 'error', handleSigterm: false } as const;
+  const options = { nodes: nodes.length, logger: jsonLogger('warn', onLogLine), handleSigterm: false } as const;
   const { defaults } = benchmark;
   const system = cleanup.use(await createSystem(defaults === undefined ? options : { ...options, defaults }));
   const storage = directory === undefined ? 'memory' : ({ directory, create: true } as const);
@@ -95,7 +110,8 @@ async function measure(benchmark: Benchmark, settings: Settings): Promise<Result
   const problem = isChecked ? await problemOf(benchmark, subject, { operations, counts, payload }) : undefined;
   report('cleanup');
   await cleanup.disposeAsync();
-  return { ...settings, operation: benchmark.operation, ...measurement, isChecked, problem };
+  const conditions = { operation: benchmark.operation, defaults: defaults ?? '0.3', warnings: [...warnings] };
+  return { ...settings, ...conditions, ...measurement, isChecked, problem };
 }
 
 async function problemOf(benchmark: Benchmark, subject: unknown, totals: BenchmarkTotals): Promise<string | undefined> {

@@ -32,7 +32,8 @@ export function compared(result: Result, baselines: readonly Baseline[]): Result
     const isBetter = metric === 'operationsPerSecond' ? now > before : now < before;
     comparison[metric] = { before, verdict: isNoise ? 'within the noise' : isBetter ? 'better' : 'worse' };
   }
-  return { ...result, comparison };
+  const defaultsBefore = baseline.defaults ?? null;
+  return { ...result, comparison, ...(defaultsBefore !== result.defaults && { defaultsBefore }) };
 }
 
 const rangeOf = ({ spread }: Baseline, metric: Metric, value: number): Range => spread?.[metric] ?? [value, value];

@@ -5,7 +5,8 @@ export const FAULTS = ['none', 'wrong', 'throws', 'blocks', 'exits'] as const;
 
 export default defineBenchmark({
   nodes: 1,
-  setup({ payload }) {
+  setup({ system, payload }) {
+    for (let count = 0; count < 2; count++) system.kernel.host.log.warn({}, 'the shelf is low');
     console.log('output of the module');
     return { fault: FAULTS[payload.length], calls: 0 };
   },

@@ -14,7 +14,10 @@ test('measures each setting of a list, and compares a later run with the report'
   const first = await bench('--concurrency', '1,2', '--json', '--html', html);
   expect(JSON.parse(first.stdout)).toMatchObject({
     ok: true,
-    results: [{ concurrency: 1 }, { concurrency: 2, isChecked: true }],
+    results: [
+      { concurrency: 1, defaults: '0.3', warnings: expect.arrayContaining(['the shelf is low']) },
+      { concurrency: 2, isChecked: true },
+    ],
   });
   expect(readFileSync(html, 'utf8')).toContain('2 in flight');
   writeFileSync(json, first.stdout);
@@ -38,6 +41,7 @@ test.each([
     fault === 'blocks' ? '1' : '60',
   );
   expect(stdout + stderr).toContain(text);
+  if (fault === 'wrong' || fault === 'throws') expect((stdout + stderr).match(/the shelf is low/g)).toHaveLength(1);
   expect(code).toBe(1);
 });
 

@@ -8,6 +8,7 @@ import { generateKeys, KeyValueStore as PbftClient, start as startPbft } from '@
 import { KeyValueStore as RaftClient, start as startRaft } from '@troupe/raft/service';
 import { Counter, PbftStore, RaftStore, Relay } from './bench-definitions.ts';
 
+const DEFAULTS = '0.4';
 const RING_ACTORS = 1_000;
 const RING_TOKENS = 16;
 
@@ -18,7 +19,8 @@ interface Store {
 }
 
 /** Each caller counts up under a key of its own, so the key must finally hold the number of its writes. */
-const writes: Pick<Benchmark<Store>, 'run' | 'check'> = {
+const writes: Pick<Benchmark<Store>, 'defaults' | 'run' | 'check'> = {
+  defaults: DEFAULTS,
   run: (store, { caller, count, payload }) =>
     store.write(`key-${caller}`, payload === '' ? count : `${count} ${payload}`, payload),
   async check(store, { counts }) {
@@ -75,6 +77,7 @@ export const entities = defineBenchmark<Store>({
 
 export const snapshot = defineBenchmark({
   operation: `a snapshot of ${RING_ACTORS} actors that pass ${RING_TOKENS} tokens`,
+  defaults: DEFAULTS,
   nodes: 2,
   concurrency: 1,
   async setup({ system, nodes, payload }) {

@@ -2,7 +2,7 @@
 
 import { availableParallelism } from 'node:os';
 import { createLogUpdate } from 'log-update';
-import { type Channel, portChannel, troupeChannel } from './bench-channels.ts';
+import { CHANNEL_DEFAULTS, type Channel, portChannel, troupeChannel } from './bench-channels.ts';
 import { benchModule, type ModuleOptions, TIMEOUT_DEFAULT, WORKLOAD_NAMES } from './bench-module.ts';
 import { type Command, parseArguments, UsageError } from './command.ts';
 
@@ -74,11 +74,12 @@ export const bench: Command = {
       version: 1,
       node: process.versions.node,
       cpuCores: availableParallelism(),
+      defaults: CHANNEL_DEFAULTS,
       seconds,
       troupe: medians(rounds.map(([result]) => result)),
       messagePort: medians(rounds.map(([, result]) => result)),
     };
-    const title = `Node.js ${report.node}, ${report.cpuCores} CPU cores, main thread to one worker thread`;
+    const title = `Node.js ${report.node}, ${report.cpuCores} CPU cores, main thread to one worker thread, defaults: '${report.defaults}'`;
     process.stdout.write(
       `${json ? JSON.stringify(report) : `${title}\n\n${table(report.troupe, report.messagePort)}`}\n`,
     );
