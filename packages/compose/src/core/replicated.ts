@@ -24,7 +24,7 @@ export interface ReplicatedDefinition<State, On, Reads> {
   readonly init: () => State;
   /** Handlers that may change the state. A change stays even if the handler then throws. */
   readonly on: On & HandlerTable<NoInfer<State>, [TableContext]>;
-  /** Handlers that only read the state, and are safe to repeat. An attempt to change it fails the call. */
+  /** Handlers that only read the state, and are safe to repeat. A call fails if a check finds that it has changed the state. */
   readonly reads?: Reads & HandlerTable<NoInfer<State>, [TableContext]>;
 }
 

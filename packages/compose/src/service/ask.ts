@@ -34,8 +34,12 @@ export interface ProtocolService<Handle, StartOptions, AttachOptions> {
 /** It copies the payload before it returns. */
 export type Send<Handle> = (handle: Handle, request: HandlerRequest, options?: object) => Promise<HandlerReply>;
 
-/** Returns a view of the handle. A property would not do, because entities share one handle through views of their own. */
-export function withAsk<Handle extends object>(handle: Handle, send: Send<Handle>): never {
+/**
+ * Returns a view of the handle. A property would not do, because entities share one handle through views of their own.
+ *
+ * @param propose replaces the handle's method of that name
+ */
+export function withAsk<Handle extends object>(handle: Handle, send: Send<Handle>, propose?: unknown): never {
   const methodOf = (handler: string) => async (payload: unknown, options?: object) => {
     const reply = await send(handle, { handler, payload }, options);
     if (!('error' in reply)) return reply.value;
@@ -46,6 +50,7 @@ export function withAsk<Handle extends object>(handle: Handle, send: Send<Handle
   const ask = new Proxy({}, { get: (empty, name) => (isHandler(name) ? methodOf(name) : Reflect.get(empty, name)) });
   return new Proxy(handle, {
     get(_handle, name) {
+      if (name === 'propose' && propose !== undefined) return propose;
       const member: unknown = name === 'ask' ? ask : Reflect.get(handle, name);
       if (typeof member !== 'function' || name === 'constructor') return member;
       // `await using` rejects a bound function in Node.js 24.

@@ -97,3 +97,15 @@ it('answers a read of many rows, and rejects one that sorts them', () => {
   );
   expect((state.data as Rows)[0]).toEqual({ id: 0 });
 });
+
+it('gives an optional third parameter its default in a call of release 0.4, and the context in later calls', () => {
+  const close = (_state: object, _id: number, reason: unknown = 'manual') => typeof reason;
+  const timeOf = (_state: object, _id: number, { time }: TableContext) => time;
+  const machine = machineWith(() => ({}), { close, timeOf });
+  const state = machine.create();
+  const apply = (handler: string, stamp = {}) =>
+    machine.apply(state, { handler, payload: 1, ...stamp }, { index: 3, time: 70 } as never);
+  expect([apply('close'), apply('timeOf')]).toEqual([{ value: 'string' }, { value: 70 }]);
+  // A call without a stamp that follows one of format 2 comes from `handle.propose` in release 0.5.
+  for (const stamp of [{ format: 1 }, { format: 2 }, {}]) expect(apply('close', stamp)).toEqual({ value: 'object' });
+});

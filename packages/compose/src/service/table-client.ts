@@ -15,7 +15,7 @@ import {
   unpackRequest,
 } from '../core/table/calls.ts';
 import { CODEC_FORMAT } from '../core/table/table-state.ts';
-import { withAsk } from './ask.ts';
+import { type Send, withAsk } from './ask.ts';
 
 type Handle = RaftHandle<TableCall, TableCall, TableReply, TableReply>;
 type PartyHandle = PbftHandle<TableCall, TableCall, TableReply, TableReply>;
@@ -52,14 +52,17 @@ export function tableClient(host: ClientHost, { on, reads }: Table, handle: Hand
     return isWrite ? handle.propose(call, limits) : handle.read(call, limits);
   }
 
-  return withAsk(handle, async (_handle, request, limits) => {
+  const ask: Send<typeof handle> = async (_handle, request, limits) => {
     const isWrite = has(on, request.handler);
     if (!isWrite && !has(reads, request.handler)) throw unknownHandler(request.handler, { ...on, ...reads });
     const reply = unpackReply(await send(request, isWrite, limits));
     if (releases === undefined || !('error' in reply) || reply.error.code !== 'TROUPE_NOT_PLAIN_DATA')
       return isWrite ? afterWrite(reply) : reply;
     return withCause(reply.error, isWrite, unavailable(releases));
-  });
+  };
+  // The format tells such a call from one that release 0.4 has stored.
+  const propose: Handle['propose'] = (call, limits) => handle.propose({ format: FORMAT, ...call }, limits);
+  return withAsk(handle, ask, propose);
 }
 
 /** A party that has never run has no data in the earlier format, so a new group does not wait for it. */

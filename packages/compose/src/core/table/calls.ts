@@ -3,7 +3,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { copyValue } from '@troupe/protocol/internal';
 import { type AnyTable, type HandlerRequest, has, run, unknownHandler } from '../handlers.ts';
 import { copy, failed, type HandlerReply } from '../outcome.ts';
-import { ReadView } from './read-view.ts';
+import { checkedRead } from './checked-read.ts';
 import type { TableContext } from './table-context.ts';
 import { CODEC_FORMAT, finishScansNow, type TableState } from './table-state.ts';
 import { decode, pack } from './values.ts';
@@ -27,7 +27,7 @@ export interface Stamp {
   readonly code?: number;
 }
 
-/** @internal A call from release 0.4 or from `handle.propose` has no stamp. */
+/** @internal A call from release 0.4 has no stamp, and a call from `handle.propose` has at most its `format`. */
 export type TableCall = HandlerRequest & Partial<Stamp>;
 /** @internal */
 export type TableReply = HandlerReply | { readonly encoded: Uint8Array };
@@ -71,13 +71,16 @@ export function write(
   finishScansNow(state);
   if (call.format === CODEC_FORMAT) state.format = CODEC_FORMAT;
   state.runs.set(handler, (state.runs.get(handler) ?? 0) + 1);
+  // Release 0.4 passed no context, so an optional third parameter must keep its default.
+  const isOld = call.format === undefined && state.format !== CODEC_FORMAT;
+  if (isOld && (on[handler] as () => unknown).length < 3) return run(on, state, call);
   if (!mayEncode) return run(on, state, call, context);
   return replyOf(handler, () => on[handler]?.(state.data, payloadOf(call), context));
 }
 
 export function read(
   { reads }: Table,
-  { data }: TableState,
+  state: TableState,
   call: TableCall,
   context: TableContext,
   mayEncode: boolean,
@@ -85,16 +88,7 @@ export function read(
   const handler = handlerOf(call);
   const answer = (): unknown => {
     if (!has(reads, handler)) throw unknownHandler(handler, reads);
-    const view = new ReadView(handler);
-    try {
-      const result = copyValue(reads[handler]?.(view.of(data), payloadOf(call), context));
-      if (!view.isExhausted) return result;
-    } catch (error) {
-      if (isTroupeError(error) && !view.isExhausted) throw error;
-    }
-    if (view.violation !== undefined) throw view.violation;
-    // The read is too large for the view, or calls a native function that rejects proxies, such as `structuredClone`.
-    return reads[handler]?.(data, payloadOf(call), context);
+    return checkedRead(state, handler, () => reads[handler]?.(state.data, payloadOf(call), context));
   };
   if (mayEncode) return replyOf(handler, answer);
   try {

@@ -190,7 +190,8 @@ function deliver(table: Table, state: State, { from, message, index }: DurableDe
       kept.delete(earlier);
     }
     // Only the origin reads the reply.
-    const reply = write(table, state, { handler, payload, format }, tableContext(time, seed), stamp !== undefined);
+    const call = stamp === undefined ? { handler, payload } : { handler, payload, format };
+    const reply = write(table, state, call, tableContext(time, seed), stamp !== undefined);
     state.replies.set(from, kept.set(sequence, reply));
     host?.onResult(reply);
   }

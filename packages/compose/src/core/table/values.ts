@@ -6,7 +6,7 @@ import { atOnce, join, plainCopy } from '@troupe/state-machine';
 
 /** A core has no access to `node:util`. Like plain data, a value may therefore lose the added properties of an array. */
 const OPTIONS = { inspector: { isProxy: () => false, hasExtraProperties: () => false }, maxBytes: 2 ** 30 } as const;
-const PART_BYTES = { state: 1 << 16, value: 1 << 10 } as const;
+const PART_BYTES = { state: 1 << 16, prefix: 1 << 12, value: 1 << 10 } as const;
 
 /**
  * Encodes a value incrementally. Equal values with the same shared objects give equal bytes.
@@ -38,6 +38,28 @@ function* encodeParts(value: unknown, root: string, partBytes: number): Generato
   if (encoder.transfers.length > 0)
     throw new TypeError(`The ${root} cannot be stored, because it holds a moved buffer.`);
   return yield* join(parts);
+}
+
+/** The first bytes of a state's encoding. */
+export interface Prefix {
+  readonly bytes: Uint8Array;
+  readonly isWhole: boolean;
+}
+
+/** Encodes a state up to a limit in bytes. The prefix is empty if it reaches a value that cannot be stored. */
+export function prefixOf(state: unknown, limit: number): Prefix {
+  const parts: Uint8Array[] = [];
+  let length = 0;
+  try {
+    for (const part of new Encoder(OPTIONS).encodeInParts(state, PART_BYTES.prefix)) {
+      parts.push(part.subarray(0, limit - length));
+      length += part.length;
+      if (length > limit) break;
+    }
+  } catch {
+    return { bytes: new Uint8Array(), isWhole: false };
+  }
+  return { bytes: atOnce(join(parts)), isWhole: length <= limit };
 }
 
 export const encode = (value: unknown, root: string): Uint8Array =>
