@@ -149,6 +149,7 @@ export function manifestDigest(manifest: readonly string[], verifier: Verifier):
 export function voteFor(replica: Replica, snapshot: Snapshot): void {
   const { sequence } = snapshot;
   if (sequence <= replica.durable.stable.sequence || sequence % replica.settings.checkpointInterval !== 0) return;
+  assert(replica.durable.snapshots.has(sequence), 'a checkpoint to be stored before its vote', { sequence });
   const message = { kind: 'checkpoint', sequence, digest: upgraded(replica, snapshot).digest } as const;
   const frame = sign(replica, message);
   broadcastFrame(replica, frame);
@@ -203,6 +204,7 @@ export function makeStable(replica: Replica, certificate: Certificate): void {
 export function restore(replica: Replica, snapshot: Snapshot): void {
   const { state, rules, out } = replica;
   const [, index, time, rows, machine] = contentsOf(snapshot);
+  assert(snapshot.sequence >= state.durable.stable.sequence, 'no state from before the stable checkpoint');
   state.lastExecuted = snapshot.sequence;
   state.index = index;
   state.time = time;

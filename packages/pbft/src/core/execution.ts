@@ -52,6 +52,7 @@ function executeBatches(replica: Replica): void {
   const ordered: string[] = [];
   let isSealed = missingSealVotes(state) === 0;
   for (let batch = nextCommitted(state); batch !== undefined; batch = nextCommitted(state)) {
+    assert(state.lastExecuted >= replica.durable.stable.sequence, 'no batch to execute below the stable checkpoint');
     if (!isSealed) state.time = Math.max(state.time, batch.time);
     for (const request of batch.requests) {
       ordered.push(request.digest);

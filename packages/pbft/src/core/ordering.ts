@@ -3,7 +3,7 @@
  *
  * @paper Castro & Liskov §4.2
  */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { type Batch, makeBatch, parseBatch, requestFrameBytesMax } from './batch.ts';
 import { addBatch, fetchBatch, lacksBatch } from './catch-up.ts';
 import type { Vote } from './durable.ts';
@@ -175,6 +175,10 @@ function isValidatedByOthers(replica: Replica, slot: Slot, digest: string): bool
 export function prePrepare(replica: Replica, sequence: number, digest: string, header: Uint8Array | null): void {
   const { state, settings, durable } = replica;
   const { view } = durable;
+  assert(durable.isActive, 'no pre-prepare during a view change', { view, sequence });
+  assert(sequence > durable.stable.sequence, 'a pre-prepare above the low watermark', { view, sequence });
+  for (const [other, accepted] of durable.log.get(sequence)?.accepted ?? [])
+    assert(accepted.view < view || other === digest, 'one digest per view and sequence number', { view, sequence });
   const slot = slotAt(state, sequence);
   const batch = header === null ? undefined : slot.batches.get(digest);
   slot.proposal = { digest, header, phase: 'pre-prepared' };
@@ -238,6 +242,8 @@ function tryPrepare(replica: Replica, sequence: number, slot: Slot): void {
   const commit: OwnCommit = { view: durable.view, sequence, digest: proposal.digest };
   const { view, digest } = commit;
   const vote = { kind: 'commit', view, sequence, digest } as const;
+  const accepted = durable.log.get(sequence)?.accepted.get(digest);
+  assert(accepted?.view === view, 'a prepared batch to be pre-prepared in the same view', { view, sequence });
   persist(replica, { kind: 'prepared', view, sequence, digest });
   broadcastVote(replica, vote);
   // The replica's own vote counts only once it is on disk, like the votes that it sends.

@@ -7,7 +7,7 @@
  *
  * @paper Castro & Liskov §4.4, §4.5.2; Bravo, Chockler & Gotsman: Making Byzantine consensus live (DISC 2020)
  */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { openCertificate } from './certificate.ts';
 import { makeStable } from './checkpoints.ts';
 import { GENESIS } from './durable.ts';
@@ -79,6 +79,7 @@ function startViewChange(replica: Replica, view: number): void {
   const prepared: SetEntry[] = [];
   const prePrepared: SetEntry[] = [];
   for (const [sequence, entry] of [...durable.log].sort(([a], [b]) => a - b)) {
+    assert(sequence > durable.stable.sequence, 'the log to begin after the stable checkpoint', { sequence });
     const vote = rules.reportedPrepared(entry);
     if (vote !== null) prepared.push([sequence, vote.digest, vote.view]);
     for (const [digest, accepted] of entry.accepted) prePrepared.push([sequence, digest, accepted.view]);
@@ -91,7 +92,7 @@ function startViewChange(replica: Replica, view: number): void {
     prePrepared,
   });
   leaveView(replica);
-  persist(replica, { kind: 'view', view, isActive: false, announcement });
+  storeView(replica, view, false, announcement);
   out.indicate({ kind: 'view-change-started', view });
   announceViewChange(replica);
 }
@@ -155,7 +156,7 @@ export function onViewChange(
     viewChanges: viewChanges.map((other) => other.frame),
     digests,
   });
-  persist(replica, { kind: 'view', view, isActive: true, announcement });
+  storeView(replica, view, true, announcement);
   broadcastFrame(replica, announcement);
   enterView(replica, viewChanges, digests);
 }
@@ -182,8 +183,15 @@ export function onNewView(
   if (!rules.acceptsOSet(digests, computeOSet(viewChanges, settings.faults, rules.quorum(settings))))
     return ignore('invalid new-view');
   if (view > durable.view) leaveView(replica);
-  persist(replica, { kind: 'view', view, isActive: true, announcement });
+  storeView(replica, view, true, announcement);
   enterView(replica, viewChanges, digests);
+}
+
+/** A replica leaves a view once and enters it once, so it never votes in a view again after reporting on it. */
+function storeView(replica: Replica, view: number, isActive: boolean, announcement: Uint8Array): void {
+  const current = replica.durable.view;
+  assert(isActive ? !hasEntered(replica, view) : view > current, 'the view to advance', { view, current, isActive });
+  persist(replica, { kind: 'view', view, isActive, announcement });
 }
 
 function hasEntered({ durable }: Replica, view: number): boolean {

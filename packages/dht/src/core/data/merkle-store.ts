@@ -2,7 +2,9 @@
  * A member's entries, indexed by one Merkle tree for each partition (Dynamo §4.7). A tree has a root and one level of
  * leaves. A hash is the sum of the entry hashes below it, so a write updates the tree in constant time.
  */
+
 import { hashKey } from '@troupe/hash-ring';
+import { assert } from '@troupe/protocol';
 import { rangeOf } from '../ring/placement.ts';
 import type { Layout } from '../ring/ring.ts';
 import { type Entry, entryBytes, expiryOf, HASH_MODULUS, hashEntry, isTombstone } from './entry.ts';
@@ -77,7 +79,13 @@ export function setEntry(store: MerkleStore, key: string, entry: Entry | null, k
   if (expiresAt !== undefined) store.expiries.set(index, Math.min(expiresAt, store.expiries.get(index) ?? expiresAt));
   if (entry !== null) leaf.entries.set(key, entry);
   else leaf.entries.delete(key);
-  if (leaf.entries.size === 0) store.leaves[index] = null;
+  if (leaf.entries.size > 0) return;
+  // A hash that has drifted from its entries would keep anti-entropy from converging.
+  assert(leaf.hash === 0, 'an empty leaf to have the hash 0', { index });
+  assert(store.sizes[partition] !== 0 || store.roots[partition] === 0, 'an empty tree to have the hash 0', {
+    partition,
+  });
+  store.leaves[index] = null;
 }
 
 /** Returns the leaves of one partition, in order. */

@@ -4,7 +4,7 @@
  * A last-writer write is stamped after a majority of the owners have reported their clocks. One of them has stored every
  * earlier write that a majority acknowledged, so the new stamp is higher (Lynch and Shvartsman, 1997).
  */
-import type { NodeId, RequestId } from '@troupe/protocol';
+import { assert, assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { contextOfEntry, covers, type Entry, entryBytes, valuesOf } from '../data/entry.ts';
 import type { Operation, Result } from '../data/operations.ts';
 import { failure } from '../errors.ts';
@@ -41,6 +41,7 @@ export function openBatch({ state, now }: Step, token: number, clientEpoch: numb
     retries: 0,
     sentAt: now,
   };
+  assert(!state.batches.has(batch.id), 'a new id for each batch, so that answers count for one quorum');
   state.batches.set(batch.id, batch);
   return batch;
 }
@@ -179,7 +180,7 @@ function dispatch(step: Step, outbox: Outbox, index: number, pending: Pending, r
   }
   if (pending.phase === 'write') {
     for (const to of writeTargets(step, quorum, answered, retries)) {
-      if (!answered.includes(to)) outbox.write(to, index, operation.key, entry as Entry);
+      if (!answered.includes(to)) outbox.write(to, index, operation.key, assertDefined(entry, 'the version'));
     }
     return;
   }
@@ -199,6 +200,7 @@ function mayStamp({ state: { suspected }, rules }: Step, { quorum, answered }: P
 /** Sends the merged entry to the replicas that lacked part of it. Returns whether the read can finish now. */
 function repair(step: Step, outbox: Outbox, index: number, pending: Pending): boolean {
   const { operation, quorum, entry, answered, answers } = pending;
+  assert(answers.length === answered.length, 'one answer from each replica of a read');
   if (entry === null || quorum.repair === 'none') return true;
   const isCurrent = (answer: Entry | null): boolean => covers(answer, entry);
   if (answers.every(isCurrent)) return true;
@@ -252,6 +254,7 @@ function resultOf({ state }: Step, { operation, entry }: Pending): Result {
 }
 
 function finish({ state: { counters } }: Step, batch: Batch, index: number, result: Result): void {
+  assert(batch.results[index] === null, 'an operation to finish once');
   batch.pending[index] = null;
   batch.results[index] = result;
   batch.remaining--;
@@ -262,6 +265,7 @@ function finish({ state: { counters } }: Step, batch: Batch, index: number, resu
 
 function replyIfDone({ state, out }: Step, batch: Batch): void {
   if (batch.remaining > 0 || batch.isReserved) return;
+  assert(!batch.results.includes(null), 'a reply to wait for all operations of its batch');
   state.batches.delete(batch.id);
   const ring = state.view.ring.epoch > batch.clientEpoch ? state.view.ring : null;
   out.reply(batch.request, { kind: 'batch', results: batch.results as Result[], token: state.clock, ring });

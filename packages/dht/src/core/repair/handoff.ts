@@ -2,12 +2,12 @@
  * Hinted handoff (Dynamo §4.6). A hint is any entry in a partition that this member does not hold. It names no
  * recipient: it goes to all current owners, so it follows its key through ring changes.
  */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { covers, type Entry, entryBytes } from '../data/entry.ts';
 import { entriesOf, getEntry } from '../data/merkle-store.ts';
 import { transitTicks } from '../messages/call.ts';
 import type { BodyOf, Entries } from '../messages/messages.ts';
-import type { Replicas } from '../ring/placement.ts';
+import { partitionOf, type Replicas } from '../ring/placement.ts';
 import { mergeKey, removeKey, send, sendWhenDurable } from '../state/journal.ts';
 import type { DhtState, Handoff, Step } from '../state/state.ts';
 
@@ -67,6 +67,7 @@ function deleteHints(state: DhtState, handoff: Entries): void {
     // A hint that has changed since it was sent needs another handoff.
     const stored = getEntry(state.store, key);
     if (stored === null || !covers(handoff.entries[i] as Entry, stored)) continue;
+    assert(!state.view.holds[partitionOf(state.view.ring.layout, key)], 'a handoff to remove only hints');
     removeKey(state, key);
     state.counters.hintsDelivered++;
   }

@@ -13,7 +13,7 @@
  * Members receive `remove` at different times, so repairs would copy the tombstones back from a slow member in every
  * cycle. A member therefore ignores them for the rest of the generation, which has the effect of a repeated `remove`.
  */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { type Entry, entryBytes, mergeEntries } from '../data/entry.ts';
 import { getEntry } from '../data/merkle-store.ts';
@@ -77,6 +77,7 @@ export function onPurged(step: Step, from: NodeId, { id, keys, entries }: BodyOf
     if (purge.bytes >= settings.chunkBytes) startCycle(step);
     return;
   }
+  assert(state.view.ring.next === null, 'no purge during a transition', { phase });
   Object.assign(purge, { id: state.nextId++, phase, waiting: state.view.active });
   enterPhase(state, state.generation + 1, bodyOf(purge));
   transmit(step, purge);

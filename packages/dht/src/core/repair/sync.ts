@@ -2,7 +2,7 @@
  * Pulls missing versions from other replicas by comparing Merkle trees (Dynamo §4.7). Anti-entropy, range transfers,
  * `check` and `repair` all use this exchange: compare the roots, then pull the differing leaves chunk by chunk.
  */
-import type { NodeId, RequestId } from '@troupe/protocol';
+import { assert, type NodeId, type RequestId } from '@troupe/protocol';
 import { covers, type Entry, entryBytes } from '../data/entry.ts';
 import { getEntry, leavesOf } from '../data/merkle-store.ts';
 import type { BodyOf, Cursor } from '../messages/messages.ts';
@@ -164,6 +164,7 @@ export function onChunk(step: Step, { id, keys, entries, cursor }: BodyOf<'chunk
 function setRemaining({ state }: Step, job: Job, partitions: readonly number[]): void {
   const source = job.sources[0] as Job['sources'][number];
   if (job.purpose === 'transfer') state.transfer.done += source.partitions.length - partitions.length;
+  assert(state.transfer.done <= state.transfer.total, 'a transfer to count each partition of a source once');
   source.partitions = partitions;
   job.cursor = partitions.length === 0 ? null : START;
   if (partitions.length === 0) job.sources.shift();

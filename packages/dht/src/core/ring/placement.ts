@@ -1,6 +1,6 @@
 /** Maps keys to partitions and partitions to members. Partitions are fixed, equal hash ranges (Dynamo §6.2, strategy 3). */
 import { HashRing, hashKey } from '@troupe/hash-ring';
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import type { Layout, Ring, RingMember } from './ring.ts';
 
 /** The members that store one partition. */
@@ -38,6 +38,8 @@ export function placementOf({ layout, members, next, lost }: Ring): Replicas[] {
     const owners = listed.filter((id) => !lost.includes(id));
     const future = order.slice(0, layout.n);
     const holders = [...new Set([...owners, ...future])];
+    // Several virtual nodes of one member count once (Dynamo §4.3).
+    assert(areDistinct(listed) && areDistinct(order), 'the replicas of a partition to be distinct', { partition });
     const isUnchanged =
       owners.length === listed.length && holders.length === owners.length && future.length === owners.length;
     return {
@@ -53,6 +55,8 @@ export function placementOf({ layout, members, next, lost }: Ring): Replicas[] {
 export function lostPartitionsOf(placement: readonly Replicas[]): number[] {
   return placement.flatMap(({ owners }, partition) => (owners.length === 0 ? [partition] : []));
 }
+
+const areDistinct = (ids: readonly NodeId[]): boolean => ids.every((id, at) => ids.indexOf(id) === at);
 
 function hashRingOf(members: readonly RingMember[], { points }: Layout): HashRing {
   const weighted = members.map(({ id, weight, zone }) => (zone === null ? { id, weight } : { id, weight, zone }));

@@ -1,5 +1,5 @@
 /** Turns an operation's consistency level into the members that must answer it. */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import type { Operation } from '../data/operations.ts';
 import { type DhtSettings, majority } from '../data/options.ts';
 import type { Replicas } from '../ring/placement.ts';
@@ -45,6 +45,8 @@ export function quorumOf({ state, rules }: QuorumContext, operation: Operation, 
     needed = Math.min(needed, Math.max(1, owners.length - countIn(owners, suspected)));
     nextNeeded = Math.min(nextNeeded, Math.max(needed === 0 ? 1 : 0, next.length - countIn(next, suspected)));
   }
+  // R + W > N (Dynamo §4.5), among the old owners and among the new ones.
+  assert(!isStrict || (overlaps(needed, owners) && overlaps(nextNeeded, next)), 'strict quorums to overlap');
   const holders = next.length === 0 ? owners : [...new Set([...owners, ...next])];
   const isMonotonic = level === 'causal' || level === 'monotonic-reads';
   const repair = isMonotonic ? 'before-reply' : level === 'weak' ? 'none' : 'background';
@@ -124,6 +126,8 @@ function countIn(list: readonly NodeId[], members: readonly NodeId[]): number {
   for (let i = 0; i < list.length; i++) if (members.includes(list[i] as NodeId)) count++;
   return count;
 }
+
+const overlaps = (needed: number, { length }: readonly NodeId[]): boolean => length === 0 || 2 * needed > length;
 
 function firstOf(list: readonly NodeId[], count: number): readonly NodeId[] {
   return count >= list.length ? list : list.slice(0, count);

@@ -1,7 +1,7 @@
 /**
  * Role transitions. Only the `becomeX` functions write the role, and they answer whatever the old role left pending.
  */
-import type { NodeId, Ticks } from '@troupe/protocol';
+import { assert, type NodeId, type Ticks } from '@troupe/protocol';
 import type { LogIndex, Term } from '../log/entry.ts';
 import { lastIndexOf, lastTermOf, lastTimeOf } from '../log/log.ts';
 import { configurationOf, mayBeNeeded, shareOf } from '../membership/member-roles.ts';
@@ -20,6 +20,7 @@ export function becomeFollower(step: Step, term: Term, leader: NodeId | null): v
   const { state, out } = step;
   const { volatile, leadership, candidacy } = state;
   const wasPreCandidate = volatile.role === 'pre-candidate';
+  assert(term >= state.durable.term, 'the term never to decrease', { term, currentTerm: state.durable.term });
   const isNewTerm = enterTerm(step, term);
   volatile.role = mayBeNeeded(step) ? 'follower' : 'learner';
   state.candidacy = null;
@@ -53,6 +54,7 @@ export function becomeVoterOrLearner(step: Step): void {
 /** Starts a pre-vote, which changes neither the term nor the vote. @paper Ongaro's thesis §9.6 */
 export function becomePreCandidate(step: Step): void {
   const { state } = step;
+  assert(state.leadership === null, 'a leader to step down before it campaigns');
   state.volatile.role = 'pre-candidate';
   state.candidacy = { votes: new Map([[state.settings.self, true]]), isTransfer: false };
   setLeader(step, null, false);
@@ -63,6 +65,7 @@ export function becomePreCandidate(step: Step): void {
 export function becomeCandidate(step: Step, isTransfer: boolean): void {
   const { state } = step;
   const { durable, volatile, settings } = state;
+  assert(state.leadership === null, 'a leader to step down before it campaigns');
   volatile.role = 'candidate';
   state.candidacy = { votes: new Map(), isTransfer };
   durable.term = (durable.term + 1) as Term;
@@ -79,6 +82,11 @@ export function becomeLeader(step: Step): void {
   const { durable, volatile, settings } = state;
   const { log } = durable;
   const nextIndex = (lastIndexOf(log) + 1) as LogIndex;
+  const { term, vote } = durable;
+  assert(volatile.role === 'candidate', 'only a candidate to become the leader', { term, role: volatile.role });
+  assert(vote !== null, 'a leader to have used its vote', { term });
+  // Election Safety: an entry of this term would have come from another leader.
+  assert(lastTermOf(log) < term, 'a new leader to have no entry of its term', { term });
   volatile.role = 'leader';
   state.candidacy = null;
   state.leadership = {

@@ -102,6 +102,7 @@ export function onSnapshotDurable(step: Step, index: LogIndex): boolean {
   const { durable, volatile } = state;
   const { taking } = volatile;
   if (taking === null || taking.data === null || taking.lastIncludedIndex !== index) return false;
+  assert(index <= volatile.commitIndex, 'a log snapshot to cover only committed entries', { index });
   const { requests, progress, written: _written, ...snapshot } = taking;
   volatile.taking = null;
   durable.snapshot = snapshot as LogSnapshot;

@@ -4,7 +4,7 @@
  *
  * @paper Raft §7, figure 13; Ongaro's thesis §5.2
  */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { acceptChunk, assembledBytes, chunkAt, createAssembly } from '@troupe/state-machine';
 import { configurationAt } from '../membership/configurations.ts';
 import { isRemoved } from '../membership/member-roles.ts';
@@ -116,6 +116,7 @@ function install(step: Step, message: InstallSnapshot, data: Uint8Array): void {
   const { state, out, rules } = step;
   const { durable, volatile, settings } = state;
   const { lastIncludedIndex, lastIncludedTerm, time, phase, configuration } = message;
+  assert(state.leadership === null, 'a leader to keep its own entries', { lastIncludedIndex });
   const before = configurationAt(volatile.configurations, volatile.commitIndex).configuration;
   // Ignore a removal from before this member rejoined. A later entry adds it again.
   const isOfThisIncarnation = volatile.commitIndex >= (state.joinedAfter?.index ?? 0);

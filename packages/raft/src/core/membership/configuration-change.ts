@@ -9,7 +9,7 @@
  *
  * @paper Raft §6; Ongaro's thesis §4
  */
-import { compareIds, type RequestId } from '@troupe/protocol';
+import { assert, compareIds, type RequestId } from '@troupe/protocol';
 import { bestSuccessor } from '../election/leadership-transfer.ts';
 import { becomeFollower, becomeVoterOrLearner } from '../election/roles.ts';
 import { type Configuration, ENTRY_BYTES, type LogIndex } from '../log/entry.ts';
@@ -134,6 +134,7 @@ export function forgetDeparting(leadership: Leadership): void {
 function appendConfiguration(step: Step, leadership: Leadership, data: Configuration): LogIndex {
   const { term, log } = step.state.durable;
   const time = logTime(step, leadership);
+  assert(inForce(step).index <= step.state.volatile.commitIndex, 'one membership change at a time', { term });
   appendOwn(step, leadership, [{ kind: 'configuration', term, time, bytes: ENTRY_BYTES, data }]);
   const index = lastIndexOf(log);
   configurationChanged(step);

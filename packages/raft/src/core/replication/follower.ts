@@ -113,8 +113,10 @@ function take(step: Step, first: LogIndex, entries: readonly Entry[]): boolean {
   const { durable, volatile } = state;
   const { log } = durable;
   let hasChanged = false;
+  // Leader Append-Only.
+  assert(state.leadership === null, 'a leader to keep its own entries', { first });
   if (first <= lastIndexOf(log)) {
-    assert(first > volatile.commitIndex, 'what is committed to stay', { first, commitIndex: volatile.commitIndex });
+    assert(first > volatile.commitIndex, 'committed entries to stay', { first, commitIndex: volatile.commitIndex });
     truncateFrom(log, first);
     rules.logTruncated(volatile.disk, first);
     hasChanged = rules.configurationsTruncated(volatile.configurations, first);

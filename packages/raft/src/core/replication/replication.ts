@@ -1,5 +1,5 @@
 /** The leader's side of log replication. @paper Raft §5.3 */
-import type { NodeId, Ticks } from '@troupe/protocol';
+import { assert, type NodeId, type Ticks } from '@troupe/protocol';
 import { type Entry, type LogIndex, type Term, weightOf } from '../log/entry.ts';
 import { lastIndexOf, lastIndexUpToTerm, lastTimeOf, sliceFrom, termAt } from '../log/log.ts';
 import { sendChunk } from '../log/snapshot-transfer.ts';
@@ -39,8 +39,10 @@ export function logTime({ state, now }: Step, { timeBase, startedAt }: Leadershi
 export function appendOwn(step: Step, leadership: Leadership, entries: readonly Entry[]): void {
   const { durable, volatile } = step.state;
   const first = (lastIndexOf(durable.log) + 1) as LogIndex;
+  assert(step.state.leadership === leadership, 'only the leader to create entries', { first });
   writeEntries(step, first, entries);
   for (const entry of entries) {
+    assert(entry.term === durable.term, 'a leader to create entries of its own term');
     durable.log.entries.push(entry);
     leadership.uncommittedBytes += weightOf(entry);
   }

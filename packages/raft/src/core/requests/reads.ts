@@ -5,7 +5,7 @@
  *
  * @paper Raft §8; Ongaro's thesis §6.4 (ReadIndex), §6.4.1 (leases)
  */
-import type { NodeId, RequestId } from '@troupe/protocol';
+import { assert, type NodeId, type RequestId } from '@troupe/protocol';
 import { jointCommittedIndex, jointVoteResult } from '@troupe/quorum';
 import type { LogIndex } from '../log/entry.ts';
 import { lastIndexOf, termAt } from '../log/log.ts';
@@ -229,6 +229,7 @@ function answerRound(step: Step, leadership: Leadership): void {
   leadership.reads = leadership.reads.filter(({ index, round }) => index === null || round > confirmedRound);
   const local: LocalRead[] = [];
   for (const { of, index } of ready) {
+    assert((index as LogIndex) <= step.state.volatile.lastApplied, 'a read to follow its index', { index });
     if ('queries' in of) local.push(of);
     else answerRemote(step, of.node, of.readId, index as LogIndex);
   }

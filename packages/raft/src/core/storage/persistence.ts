@@ -1,8 +1,8 @@
 /** A member's disk writes, and the messages that must wait for them. */
-import type { NodeId } from '@troupe/protocol';
+import { assert, assertDefined, type NodeId } from '@troupe/protocol';
 import { asCoreData, rangeOf } from '@troupe/state-machine/internal';
-import { type Entry, type LogIndex, type LogSnapshot, type Term, weightOf } from '../log/entry.ts';
-import { lastIndexOf, sliceFrom, termAt } from '../log/log.ts';
+import { type Entry, type LogIndex, type LogSnapshot, weightOf } from '../log/entry.ts';
+import { lastIndexOf, lastTermOf, sliceFrom, termAt } from '../log/log.ts';
 import type { RaftMessage } from '../messages/messages.ts';
 import type { Step } from '../state.ts';
 import { appendBegun, type Write, type WriteKind, writeBegun, writeEnded, writeFailed } from './disk.ts';
@@ -19,13 +19,15 @@ export function writeIdentity({ state, out, now }: Step): void {
 /** Writes the term and vote. Each record is complete, so waiting for the latest one is enough. */
 export function writeHardState({ state, out, now }: Step): void {
   const { durable, volatile } = state;
+  assert(durable.term >= lastTermOf(durable.log), 'no entry from a later term', { term: durable.term });
   out.persist('hard-state', { kind: 'hard-state', term: durable.term, vote: durable.vote });
   writeBegun(volatile.disk, 'hard-state', NOWHERE, now);
 }
 
 /** Writes entries that are in the log from `first` on. */
 export function writeEntries({ state, out, now }: Step, first: LogIndex, entries: readonly Entry[]): void {
-  const previousTerm = termAt(state.durable.log, (first - 1) as LogIndex) as Term;
+  // Log Matching: a log has no gaps.
+  const previousTerm = assertDefined(termAt(state.durable.log, (first - 1) as LogIndex), 'the previous entry');
   out.persist('append', { kind: 'append', index: first, previousTerm, entries });
   state.volatile.appendedAt = now;
   let bytes = 0;
