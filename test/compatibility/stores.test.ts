@@ -25,7 +25,7 @@ import { startParties, writeRoster } from './fixtures/stores/parties.ts';
 import { startOnPostgres } from './fixtures/stores/postgres-cluster.ts';
 import { becomes, drain, type Form } from './fixtures/stores/stores.ts';
 
-const SETS = (['2e47acb2', '4a16bb55', '8e3a9c64'] as const).flatMap((first) =>
+const SETS = (['2e47acb2', '4a16bb55', '8e3a9c64', 'e4ddd791'] as const).flatMap((first) =>
   releasesFrom(first).map((release) => [release, first] as const),
 );
 
