@@ -11,7 +11,13 @@ export type { BehaviourName, BehaviourValue } from './defaults/behaviours.ts';
 export { behaviourIn, checkDefaults, Defaults, warningOnce } from './defaults/defaults.ts';
 export { TimeSlice } from './dispatch/time-slice.ts';
 export type { MemoryGauge, MemoryReading } from './host/memory.ts';
-export { CALL_ALLOWANCE, CHECKS_CLOCK, IGNORED_ALLOWANCE, IS_UNRESPONSIVE } from './kernel/stats.ts';
+export {
+  BLOCKING_ALLOWANCE,
+  CALL_ALLOWANCE,
+  CHECKS_CLOCK,
+  IGNORED_ALLOWANCE,
+  IS_UNRESPONSIVE,
+} from './kernel/stats.ts';
 export { NAME_SLOTS_BYTES } from './naming/name-cache.ts';
 export {
   clusterSupports,
@@ -24,4 +30,4 @@ export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';
 export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';
 export { type RestoredActor, RestoredActors } from './snapshot/restored-actors.ts';
-export { BLOCKING_ALLOWANCE, DurableWork } from './system/durable-work.ts';
+export { DurableWork } from './system/durable-work.ts';

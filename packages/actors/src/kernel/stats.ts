@@ -79,6 +79,9 @@ export const STAT_COUNT = 40;
 export const CALL_ALLOWANCE: number = STAT_COUNT - 2;
 /** The index of a flag that makes the dispatcher read the clock within a batch. The watchdog's thread may set it. */
 export const CHECKS_CLOCK: number = STAT_COUNT - 3;
+/** The index in a node's `StatsBlock` of the milliseconds for which its running jobs or a restore may block it. */
+export const BLOCKING_ALLOWANCE: number = STAT_COUNT - 1;
+
 /** Takes the place of `CALL_ALLOWANCE` under defaults that ignore the timeouts. It only causes a warning. */
 export const IGNORED_ALLOWANCE: number = STAT_COUNT - 4;
 /** The index of a flag that the watchdog sets while the node has not answered its ping. See `CurrentActor.yielding`. */

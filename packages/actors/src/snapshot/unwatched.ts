@@ -1,6 +1,5 @@
 import type { Kernel } from '../kernel/kernel.ts';
-import { Stat } from '../kernel/stats.ts';
-import { BLOCKING_ALLOWANCE } from '../system/durable-work.ts';
+import { BLOCKING_ALLOWANCE, Stat } from '../kernel/stats.ts';
 
 /**
  * Runs a step of a restore that the hang watchdog must not interrupt. Its duration depends only on the size of the
