@@ -1,5 +1,6 @@
 import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
+import { bootstrap } from 'troupe/pbft';
 import { type ProcessWorld, RandomChooser } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
@@ -84,6 +85,33 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
     expect(JSON.stringify(logs)).toMatch(/its code has changed/i);
   });
 
+  it('gets its past back from the previous code, also after a write with the edited code', async () => {
+    await simulateProcesses({ processes: { a: main(original) } }, async (world) => {
+      await allUp(world);
+      await deposit(world, 5_000);
+      await world.sleep(500);
+      world.kill('a');
+      await world.upgrade('a', main(edited));
+      await deposit(world, 1);
+      expect(await problems(world)).toMatch(/other results.*start the previous code/);
+      await world.upgrade('a', main(original));
+      await world.upgrade('a', main(edited));
+      expect(await total(world)).toBe(5_001);
+      expect(await problems(world)).not.toMatch(/other results/);
+    });
+  });
+
+  it('saves its past when it stops right after the start that follows a kill', async () => {
+    await simulateProcesses({ processes: { a: main(original) } }, async (world) => {
+      await allUp(world);
+      await deposit(world, 5_000);
+      world.kill('a');
+      await world.upgrade('a', main(original));
+      await world.upgrade('a', main(edited));
+      expect(await total(world)).toBe(5_000);
+    });
+  });
+
   it("keeps its past when it stops under load for an edit, with the write of an actor's hook", async () => {
     await simulateProcesses({ processes: { a: main(original) } }, async (world) => {
       await allUp(world);
@@ -118,6 +146,38 @@ describe.each(Object.keys(original.start))('%s', (engine) => {
       expect(await problems(world)).toBe('');
     });
   });
+
+  it('does not take a rolling deployment under load for a crash', async () => {
+    const { logs } = await simulateProcesses({ processes: replicas(MEMBERS, main(original, true)) }, async (world) => {
+      await allUp(world);
+      let isDeployed = false;
+      const load = async () => {
+        while (!isDeployed) await deposit(world, 1).catch(() => {});
+      };
+      await deposit(world, 1);
+      await Promise.all([load(), world.upgrade('d', main(edited, true)).then(() => (isDeployed = true))]);
+    });
+    expect(JSON.stringify(logs)).not.toContain('did not stop cleanly');
+  });
+
+  if (engine.endsWith('pbft'))
+    it('keeps its past at replicas that are replaced after an edit', async () => {
+      await simulateProcesses({ processes: replicas(MEMBERS, main(original, true)) }, async (world) => {
+        await allUp(world);
+        await deposit(world, 5_000);
+        for (const name of MEMBERS) await world.upgrade(name, main(edited, true));
+        for (const name of ['d', 'c', 'b']) {
+          await world.stop(name);
+          world.disk(name).wipe();
+          await world.upgrade(name, async (process) => {
+            await bootstrap({ directory: '/data', name: engine.includes('table') ? 'OnPbft' : 'Pbft', nodes: [name] });
+            return await main(edited, true)(process);
+          });
+          await world.sleep(4_000);
+        }
+        expect(await deposit(world, 1)).toBe(5_001);
+      });
+    });
 
   // The members of a `protocol` need not have equal states.
   if (engine.startsWith('writes')) return;

@@ -6,6 +6,7 @@ import { move } from '@troupe/codec';
 import type { Ticks } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import {
+  type Applying,
   type LogIndex,
   plainSize,
   type SessionCommand,
@@ -51,6 +52,8 @@ export interface MemberState<State, Result> {
   onMarker?: (id: string) => void;
   /** Called before a snapshot or a backup begins to serialize the user's state. */
   onSnapshot?: () => void;
+  /** Applies a command instead, while the log is replayed up to the fallback snapshot of a clean stop. */
+  replay?: ((index: LogIndex, apply: () => MemberResult<Result>) => MemberResult<Result>) | undefined;
 }
 
 type Marker = SessionCommand<never> & { readonly marker?: string };
@@ -93,26 +96,32 @@ export function memberMachine<State, Command, Query, Result, Answer>(
     },
     ([index, time], state) => ({ inner: state, index, time }),
   );
+  function apply(
+    state: MemberState<State, Result>,
+    command: MemberCommand<Command>,
+    at: Applying,
+  ): MemberResult<Result> {
+    state.index = at.index;
+    state.time = at.time;
+    state.copies?.record(command, at);
+    if (!isBlock(command)) {
+      const marker = (command as Marker | undefined)?.marker;
+      if (marker !== undefined) state.onMarker?.(marker);
+      return inner.apply(state.inner, command, at);
+    }
+    const results: SessionResult<Result>[] = [];
+    const isWhole = blocks.each(command, (session, answeredBelow) => {
+      const applied = inner.commandsOf(state.inner, session, answeredBelow, at);
+      return (number, each) => results.push(applied(answeredBelow + number, each as Command));
+    });
+    // Anything may have been proposed, so a malformed block gets a result too.
+    if (!isWhole) results.push(inner.apply(state.inner, undefined as never, at));
+    return results;
+  }
   return {
     create: () => ({ inner: inner.create(), index: 0 as LogIndex, time: 0 as Ticks }),
-    apply(state, command, at) {
-      state.index = at.index;
-      state.time = at.time;
-      state.copies?.record(command, at);
-      if (!isBlock(command)) {
-        const marker = (command as Marker | undefined)?.marker;
-        if (marker !== undefined) state.onMarker?.(marker);
-        return inner.apply(state.inner, command, at);
-      }
-      const results: SessionResult<Result>[] = [];
-      const isWhole = blocks.each(command, (session, answeredBelow) => {
-        const applied = inner.commandsOf(state.inner, session, answeredBelow, at);
-        return (number, each) => results.push(applied(answeredBelow + number, each as Command));
-      });
-      // Anything may have been proposed, so a malformed block gets a result too.
-      if (!isWhole) results.push(inner.apply(state.inner, undefined as never, at));
-      return results;
-    },
+    apply: (state, command, at) =>
+      state.replay?.(at.index, () => apply(state, command, at)) ?? apply(state, command, at),
     query(state, query) {
       try {
         if (query.kind === 'position') return { kind: 'position', index: state.index };

@@ -22,6 +22,8 @@ export interface MachineHooks<State = unknown> {
   finishScans?(state: State): Generator<void, void, void> | undefined;
   /** Hashes the state as it is at the first step. @throws if the state cannot be stored */
   digest?(state: State): Generator<void, number, void>;
+  /** Returns the part of the state that the user's handlers see. */
+  userState?(state: State): unknown;
   /** Whether release 0.4 can no longer read the snapshots. */
   isUpgraded?(state: State): boolean;
 }

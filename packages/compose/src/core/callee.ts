@@ -5,10 +5,10 @@
  */
 import { assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { copyValue, drawNonce } from '@troupe/protocol/internal';
+import { checksumOfResults, reportDifference, reportEdit } from './checksums.ts';
 import type { Group } from './definition.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
-import { checksumOfResults, reportDifference, reportEdit } from './replay.ts';
 import type { Answer, Call, Calls, LogRecord, Session, Step, Stored } from './state.ts';
 import { decode, encode } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
@@ -24,7 +24,7 @@ const REBUILD_MARGIN = 2 ** 36;
 
 /** What a service adds to the core of a member. */
 export interface MemberHost {
-  /** Set by the request `SAVE`. It becomes false if the state must not or cannot be saved. */
+  /** Set by the request `SAVE`. It becomes false if the state cannot be saved. */
   isSaving?: boolean;
   onWritten(): void;
 }
@@ -39,8 +39,10 @@ export function initialStore(group: Group, data: unknown): Stored {
 export function beginIncarnation(step: Step): void {
   const { state, out } = step;
   const { self, nodes, data, difference, unsaved } = state;
-  if (difference !== undefined) reportDifference(out, self, difference.isReported);
-  else if (typeof unsaved === 'number' && unsaved !== step.program.code) reportEdit(out, self);
+  if (!memberHosts.has(state)) {
+    if (difference !== undefined) reportDifference(out, self);
+    else if (typeof unsaved === 'number' && unsaved !== step.program.code) reportEdit(out, self);
+  }
   state.incarnation += 1 + (drawNonce(out) % INCARNATION_STEP_MAX);
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
 }
@@ -104,8 +106,7 @@ function keepSession({ sessions }: Stored, from: NodeId, session: Session, oldes
 export function onSave(step: Step, id: RequestId | null): void {
   const { state, out } = step;
   const host = memberHosts.get(state);
-  // Saving would make a wrong replay permanent before the user can undo it.
-  if (host !== undefined) host.isSaving ??= state.difference?.isReported ?? true;
+  if (host !== undefined) host.isSaving ??= true;
   if (!host?.isSaving) return out.reply(id, { value: false });
   if (state.unsaved !== undefined && state.writing === null) write(step);
   out.reply(id, { value: state.unsaved === undefined || undefined });
@@ -142,7 +143,6 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   stored.incarnation = record.incarnation;
   if (record.saved !== undefined)
     return Object.assign(stored, decode(record.saved), { unsaved: undefined, difference: undefined });
-  if (stored.difference && stored.difference.index === record.reported) stored.difference.isReported = true;
   for (const { from, incarnation, oldest, calls, results } of record.writes) {
     const session = sessionOf(stored, from, incarnation);
     const context = { self: stored.self, nodes: [...stored.nodes], from };
@@ -151,8 +151,9 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
       session.replies.set(call.sequence, reply);
       return reply;
     });
-    if (results !== undefined && results !== checksumOfResults(replies))
-      stored.difference ??= { index: record.index, isReported: false };
+    // The results after a replay that differed rest on the wrong state, so the previous code need not repeat them.
+    if (results !== undefined && record.reported === undefined && results !== checksumOfResults(replies))
+      stored.difference ??= { index: record.index };
     stored.unsaved = record.code ?? null;
     keepSession(stored, from, session, oldest);
   }

@@ -3,6 +3,7 @@ import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks
 import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
 import { beginIncarnation, fold, initialStore, onCalls, onSave, rebuiltStore, write } from './callee.ts';
 import { oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startQueued, startTask } from './caller.ts';
+import { checksumOf } from './checksums.ts';
 import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
 import {
   checkFields,
@@ -16,7 +17,6 @@ import {
 } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
 import { checkParts, routeToPart, stepPart } from './parts.ts';
-import { checksumOf } from './replay.ts';
 import type { Call, Calls, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
 

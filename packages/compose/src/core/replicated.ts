@@ -2,6 +2,7 @@
 import { type DurableTotalOrder, durableTotalOrder } from '@troupe/broadcast';
 import { type Core, type CoreShape, type Fits, type StackOf, stack } from '@troupe/protocol';
 import { needsNoCopies } from '@troupe/protocol/internal';
+import { checksumOf } from './checksums.ts';
 import {
   checkFields,
   checkHandlers,
@@ -11,7 +12,6 @@ import {
   type None,
   type RequestsOf,
 } from './handlers.ts';
-import { checksumOf } from './replay.ts';
 import type { Table } from './table/calls.ts';
 import type { TableContext } from './table/table-context.ts';
 import { layerOf, type TableLayer } from './table/table-layer.ts';

@@ -48,8 +48,8 @@ export interface Stored<State = unknown> extends Guarded<State>, Group {
   records: number;
   /** The `code` of the latest write, or null for one of release 0.4. Undefined if the state has been saved since. */
   unsaved?: number | null | undefined;
-  /** The first record whose replay gave other results, and whether an earlier incarnation has reported it. */
-  difference?: { readonly index: number; isReported: boolean } | undefined;
+  /** The first record whose replay gave other results. */
+  difference?: { readonly index: number } | undefined;
 }
 
 /** @internal */

@@ -6,20 +6,23 @@ import {
   type CheckRequest,
   compareSamples,
   ReplayCheck,
+  RestoreCheck,
   type Sample,
+  type SaveState,
   StateSamples,
   saveAtStop,
 } from '@troupe/replication/internal';
 import { clientHost } from '@troupe/service-kit';
 import type { OpenStore, ServiceChecks } from '@troupe/service-kit/internal';
+import { atOnce, plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { memberHosts } from '../core/callee.ts';
 import { type HandlerRequest, SAVE } from '../core/handlers.ts';
 import type { NestedCore } from '../core/nested-cores.ts';
 import type { HandlerReply } from '../core/outcome.ts';
 import { PART_REQUEST, stoppingMembers } from '../core/parts.ts';
 import type { MemberState } from '../core/state.ts';
-import { type TableLayer, tableHosts } from '../core/table/table-layer.ts';
-import { writesOf } from '../core/table/table-state.ts';
+import { BARRIER, type TableLayer, tableHosts } from '../core/table/table-layer.ts';
+import { restoredTable, type StoredTable, storedForm, writesOf } from '../core/table/table-state.ts';
 import { digestOf } from './table-digest.ts';
 
 type TableState = TableLayer['State'];
@@ -76,37 +79,67 @@ export function handlerChecks(nested: readonly NestedCore[]): ServiceChecks | un
           );
         };
         const members = { ids: () => (table ? refs.keys() : local), local: () => local, find };
-        const request = path.reduceRight<HandlerRequest>(
-          (inner, name) => ({ handler: PART_REQUEST, payload: { name, request: inner } }),
-          { handler: SAVE, payload: null },
-        );
         if (table) compareSamples(lifetime, members);
         if (!isOnDisk) continue;
-        saveAtStop(lifetime, members, async (ask) => {
-          const reply = await ask<HandlerReply<boolean | undefined>>({ kind: 'request', request });
+        const save: SaveState = async (ask) => {
+          const reply = await ask<HandlerReply<boolean | undefined>>(requestTo(path, SAVE));
           return reply !== undefined && 'value' in reply && reply.value;
-        });
+        };
+        saveAtStop(lifetime, members, save, { barrier: requestTo(path, BARRIER) });
       }
     },
   };
 }
 
+function requestTo(path: readonly string[], handler: string): object {
+  const request = path.reduceRight<HandlerRequest>(
+    (inner, name) => ({ handler: PART_REQUEST, payload: { name, request: inner } }),
+    { handler, payload: null },
+  );
+  return { kind: 'request', request };
+}
+
 function checkTable(ctx: Context, { table, path }: NestedCore, state: TableState, store?: OpenStore): Checks {
-  const replay = store && new ReplayCheck(ctx, store, `${table?.code}`, ['results', ...path].join('/'));
+  let hasReplayed = false;
+  const restoreCheck = store && restoreCheckOf(ctx, store, state, ['fallback', ...path].join('/'));
+  const replay =
+    store &&
+    new ReplayCheck(ctx, store, {
+      code: `${table?.code}`,
+      name: ['results', ...path].join('/'),
+      hasReplayed: () => hasReplayed,
+      restoreCheck,
+    });
+  const noteSize = ({ data }: StoredTable): void => {
+    if (restoreCheck !== undefined && data instanceof Uint8Array) restoreCheck.snapshotBytes = data.length;
+  };
   const samples = new StateSamples(ctx, () => sampleOf(positionOf(state), state.data), ['state', ...path].join('/'));
   const host = clientHost(ctx);
+  const startedAt = host.wall();
   let writes = writesOf(state);
   if (writes > 0) replay?.onRestored(writes);
   tableHosts.set(state, {
     wall: () => Math.floor(host.wall()),
     isUpgraded: () => clusterSupports(ctx, '0.5'),
-    holds: (time) => samples.holds(time),
-    onCheckpoint: () => replay?.onSnapshot(),
+    holds(time) {
+      // A call that was made after this start follows the stored ones.
+      hasReplayed ||= time > startedAt;
+      return samples.holds(time);
+    },
+    onAccepted() {
+      hasReplayed = true;
+    },
+    onCheckpoint(stored) {
+      noteSize(stored);
+      replay?.onSnapshot();
+    },
     onResult(reply) {
-      replay?.onResult(++writes, reply);
+      if (++writes === replay?.fallbackPosition) replay.settleFallback();
+      replay?.onResult(writes, reply);
       samples.onChanged();
     },
-    onRestored() {
+    onRestored(stored) {
+      noteSize(stored);
       writes = writesOf(state);
       replay?.onRestored(writes);
       samples.onRestored();
@@ -121,8 +154,30 @@ function checkTable(ctx: Context, { table, path }: NestedCore, state: TableState
   };
 }
 
-/** The core checks its own replay. Its samples only find a value that cannot be stored, so writes do not wait for them. */
-function checkMember(ctx: Context, { path }: NestedCore, state: MemberState): Checks {
+function restoreCheckOf(ctx: Context, store: OpenStore, state: TableState, name: string): RestoreCheck {
+  return new RestoreCheck<Pick<TableState, 'data'>>(
+    ctx,
+    store,
+    {
+      code: '',
+      current: () => state,
+      userState: ({ data }) => data,
+      snapshot: () => plainToBytes(atOnce(storedForm(state))),
+      restore: (bytes) => atOnce(restoredTable(plainFromBytes(bytes) as StoredTable)),
+      replace: ({ data }) => Object.assign(state, { data }),
+    },
+    name,
+  );
+}
+
+/**
+ * Loading the store has replayed the log, and compared the checksums in its records. The samples only find a value that
+ * cannot be stored, so writes do not wait for them.
+ */
+function checkMember(ctx: Context, { program, path }: NestedCore, state: MemberState, store?: OpenStore): Checks {
+  const setup = { code: `${program?.code}`, name: ['results', ...path].join('/') };
+  const replay = new ReplayCheck(ctx, store ?? (() => undefined), setup);
+  replay.onReplayed(state.difference?.index);
   const samples = new StateSamples(ctx, () => sampleOf('', state.data), ['state', ...path].join('/'));
   const host = clientHost(ctx);
   memberHosts.set(state, {
@@ -131,10 +186,16 @@ function checkMember(ctx: Context, { path }: NestedCore, state: MemberState): Ch
       samples.holds(host.now());
     },
   });
-  const position = { kind: 'applied-position', position: 0, needsSave: true };
   return {
-    answer: () => position,
-    stop: () => samples.stop(),
+    // The core knows whether it has writes to save.
+    answer: (request) =>
+      request.kind === 'applied-position'
+        ? { kind: request.kind, position: 0, needsSave: replay.maySave }
+        : replay.answer(request),
+    stop() {
+      samples.stop();
+      replay.stop();
+    },
   };
 }
 

@@ -30,6 +30,7 @@ export function machineOf(table: Table, version: string): TableMachine {
   const hooks: MachineHooks<TableState> = {
     handlers: Object.keys(table.on),
     code: `${table.code}`,
+    userState: ({ data }) => data,
     finishScans,
     digest: (state) => scan(state, digestOf(state.data)),
     isUpgraded: ({ format }) => format === CODEC_FORMAT,

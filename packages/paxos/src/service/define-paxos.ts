@@ -59,7 +59,12 @@ export function definePaxos<State, Command, Query, Result, Answer>(
   const version = `${name}: ${machine.version ?? 'no version'}, sessions ${JSON.stringify(sessions)}`;
   const core = defineCore(meta, name, multiPaxos as Core<PaxosMember>, {
     startsAlone: true,
-    companion: logChecks('paxos', machine, ({ location }: PaxosMember['Options']) => location),
+    companion: logChecks(
+      'paxos',
+      machine,
+      ({ location }: PaxosMember['Options']) => location,
+      ({ log }: PaxosMember['State']) => [log.chosen, log.entries.has(log.chosen + 1) ? Infinity : log.chosen],
+    ),
     storage: ({ options }, { disk, owner }) => memberStorage(options, version, disk, storageHost(owner)),
     machine: logMachine(
       machine,

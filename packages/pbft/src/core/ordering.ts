@@ -18,23 +18,29 @@ import { admit, authenticateRelayed, discard, isEndorsed, isProvable } from './r
 import { sessionOf } from './sessions.ts';
 import { awaitsLostState, type OwnCommit, type PbftState, type Pending, type Slot, slotAt } from './state.ts';
 
+/** The most empty batches in flight. They cost little, so they may exceed the pipeline. */
+const EMPTY_BATCHES_MAX = 32;
+
 /**
  * As the primary, orders pending requests while the pipeline and the log have room. A round costs more than a request, so a
  * batch overlaps the previous one only if it can be as large.
  */
 export function propose(replica: Replica): void {
   const { state, settings, durable, cryptography, rules } = replica;
-  if (state.pending.size === 0 || !durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings))
-    return;
+  const { fillsTo = 0 } = state;
+  if (state.pending.size === 0 && fillsTo <= state.lastExecuted) return;
+  if (!durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings)) return;
   if (awaitsLostState(state)) return;
   // The last interval of the window stays free, because a backup may learn of a stable checkpoint later than the primary.
   const highest = durable.stable.sequence + settings.logWindow - settings.checkpointInterval;
   for (;;) {
     const sequence = Math.max(state.lastProposed, state.lastExecuted, durable.stable.sequence) + 1;
-    if (sequence > highest || sequence > state.lastExecuted + settings.pipelineMax) return;
-    if (sequence > state.lastExecuted + 1 && !hasEnoughToFollow(state, sequence - 1)) return;
+    const isFilling = sequence <= fillsTo;
+    const inFlightMax = isFilling && state.pending.size === 0 ? EMPTY_BATCHES_MAX : settings.pipelineMax;
+    if (sequence > highest || sequence > state.lastExecuted + inFlightMax) return;
+    if (!isFilling && sequence > state.lastExecuted + 1 && !hasEnoughToFollow(state, sequence - 1)) return;
     const chosen = nextBatch(replica);
-    if (chosen.length === 0 || !rules.mayPropose(state, chosen)) return;
+    if ((chosen.length === 0 && !isFilling) || !rules.mayPropose(state, chosen)) return;
     for (const pending of chosen) pending.isProposed = true;
     const batch = makeBatch(
       logTime(state.clock, replica.now),

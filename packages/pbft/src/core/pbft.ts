@@ -179,6 +179,7 @@ function onRequest(replica: Replica, id: RequestId | null, input: PbftRequest): 
   if (input?.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
   if (input?.kind === 'proofs') return out.reply(id, { kind: 'proofs', proofs: [...durable.proofs.values()] });
   if (input?.kind === 'save') return onSave(replica, id);
+  if (input?.kind === 'fill-interval') return onFillInterval(replica, id);
   const request = input?.kind === 'request' ? parseRequest(input.frame, settings, cryptography) : undefined;
   if (request === undefined) return drop(replica, id, 'malformed');
   // A request that executed is authentic. Skipping its check keeps a replica at one per request.
@@ -194,6 +195,15 @@ function onSave({ state, out }: Replica, id: RequestId | null): void {
   const isWriting = state.disk.unacknowledged.some(({ changes }) => changes.some(({ kind }) => kind === 'snapshot'));
   if (isSaveDue(state) || isWriting) return out.reply(id, { kind: 'dropped', reason: 'overloaded' });
   state.saveFrom = undefined;
+  out.reply(id, { kind: 'status', status: statusOf(state) });
+}
+
+/** While an earlier checkpoint is not stable, the replicas may disagree. Empty batches would then only use up the log. */
+function onFillInterval(
+  { state, settings: { checkpointInterval }, durable, out }: Replica,
+  id: RequestId | null,
+): void {
+  if (state.lastExecuted > durable.stable.sequence) state.fillsTo = durable.stable.sequence + checkpointInterval;
   out.reply(id, { kind: 'status', status: statusOf(state) });
 }
 

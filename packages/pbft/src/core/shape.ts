@@ -27,7 +27,9 @@ export type PbftRequest =
   | { readonly kind: 'status' }
   | { readonly kind: 'proofs' }
   /** @internal Asks for a local snapshot. Repeat it while it is dropped as `overloaded`. A `status` means success. */
-  | { readonly kind: 'save' };
+  | { readonly kind: 'save' }
+  /** @internal Asks the primary to reach the next checkpoint without waiting for requests. The reply is a `status`. */
+  | { readonly kind: 'fill-interval' };
 
 /** A replica's reply to a `PbftRequest`. */
 export type PbftReply =

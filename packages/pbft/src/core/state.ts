@@ -38,6 +38,8 @@ export interface PbftState {
   isSplit?: boolean;
   /** The sequence number at which the host asked for a local snapshot. */
   saveFrom?: number | undefined;
+  /** As the primary, the replica orders empty batches up to this checkpoint. */
+  fillsTo?: number;
   /** The sequence number of the local snapshot, until the replay has been compared with it. */
   resumesAt?: number | undefined;
 

@@ -7,11 +7,10 @@ import type { NodeId, Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
 import {
   type CheckRequest,
-  codeOf,
   compareSamples,
   memoryChecks,
-  ReplayCheck,
   type Sample,
+  type SaveState,
   StateSamples,
   saveAtStop,
 } from '@troupe/replication/internal';
@@ -24,6 +23,8 @@ import type { PbftCommand, PbftReply, PbftResult } from '../index.ts';
 import type { ReleaseReport } from './parties/party-releases.ts';
 import type { Replica, ReplicaEndpoint, ReplicaOptions } from './replica.ts';
 import type { Running } from './replica-machine.ts';
+import { replayChecks } from './replica-replay.ts';
+import { reachCheckpoint } from './stop-checkpoint.ts';
 
 type AnyMachine = StateMachine<unknown, never, never, unknown, unknown>;
 type Request =
@@ -38,7 +39,8 @@ export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Rep
   return (ctx, start, running: Running<unknown>, core): Companion => {
     const memory = memoryChecks('pbft', machine)(ctx, start, running);
     const store = storeAt((start.options as ReplicaOptions).store?.location);
-    const replay = store && runsUserCode(machine) ? new ReplayCheck(ctx, store, codeOf(machine)) : undefined;
+    const replay =
+      store && runsUserCode(machine) ? replayChecks(ctx, store, machine, running, core as PbftState) : undefined;
     const copies = (running.ownCopies = new StateCopies());
     const isSettled = (): boolean => !running.isBusy && !isResuming(core as PbftState);
     const maySample = (): boolean => isSettled() && running.copies?.isComplete !== false && copies.isComplete;
@@ -47,6 +49,8 @@ export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Rep
     return {
       answer(request: Request | undefined) {
         if (request?.kind === 'table-format') return releaseReport(machine, running, core as PbftState);
+        if (request?.kind === 'check-restore' && (!maySample() || running.samples?.holds()))
+          return { kind: 'restore-checked' };
         if (request?.kind !== 'own-copy')
           return memory.answer(request) ?? replay?.answer(request) ?? running.samples?.answer(request);
         if (request.query.kind === 'copy-begin' && (!isSettled() || running.samples?.holds())) return { kind: 'busy' };
@@ -58,16 +62,12 @@ export function replicaChecks(machine: AnyMachine): NonNullable<CoreSettings<Rep
       },
       onApplied(command: PbftCommand, result: PbftResult) {
         memory.onApplied(command, result);
-        if (command.kind === 'snapshot') replay?.onSnapshot();
         if (command.kind === 'restore') {
           running.at = command.at;
           running.result = undefined;
           running.samples?.onRestored();
-          replay?.onRestored(command.at?.index ?? 0);
         }
-        if (replay === undefined || command.kind !== 'execute' || result.kind !== 'results') return;
-        for (const [at, { index, isQuery }] of command.operations.entries())
-          if (!isQuery) replay.onResult(index, result.results[at]);
+        replay?.onApplied(command, result);
       },
       stop() {
         memory.stop();
@@ -113,9 +113,12 @@ export function superviseReplicas(
   const members = { ids: () => replicas.keys(), local: () => local, find: (id: string) => replicas.get(id as NodeId) };
   compareSamples(lifetime, members, faults);
   if (!isOnDisk) return;
-  saveAtStop(lifetime, members, async (ask) => {
+  const save: SaveState = async (ask) => {
     const reply = await ask<PbftReply>({ kind: 'save' });
     if (reply?.kind === 'status') return true;
     return reply?.kind === 'dropped' && reply.reason === 'overloaded' ? undefined : false;
+  };
+  saveAtStop(lifetime, members, save, {
+    afterSave: (member, position) => reachCheckpoint(lifetime, members, member, position),
   });
 }

@@ -31,6 +31,8 @@ export interface Running<State> {
   at?: Position | undefined;
   result?: Uint8Array | undefined;
   samples?: StateSamples;
+  /** Called after each write, with its index. */
+  onWritten?: (index: number) => void;
   /** Whether a checkpoint or a restore is in progress. */
   isBusy?: boolean;
   /** The backups that this replica is serving. They are not replicated. */
@@ -101,6 +103,7 @@ export function replicaMachine<State, Command, Query>(
     running.at = at;
     running.result = encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
     running.samples?.onChanged();
+    running.onWritten?.(index);
     return running.result;
   };
 

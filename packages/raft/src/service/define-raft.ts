@@ -5,6 +5,7 @@ import { checkDefinition, logMachine } from '@troupe/replication';
 import { logChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
+import { lastIndexOf } from '../core/log/log.ts';
 import {
   RAFT_DEFAULTS,
   type RaftOptions,
@@ -99,7 +100,12 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
-    companion: logChecks('raft', machine, ({ place }: RaftMember['Options']) => place),
+    companion: logChecks(
+      'raft',
+      machine,
+      ({ place }: RaftMember['Options']) => place,
+      ({ durable, volatile }: RaftMember['State']) => [volatile.lastApplied, lastIndexOf(durable.log)],
+    ),
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk, owner }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),

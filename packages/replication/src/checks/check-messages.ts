@@ -43,7 +43,7 @@ export interface Verdict {
 export type CheckRequest =
   | { readonly kind: 'list-problems' }
   | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
-  | { readonly kind: 'applied-position' | 'stop-commands' | 'list-samples' }
+  | { readonly kind: 'applied-position' | 'stop-commands' | 'check-restore' | 'list-samples' }
   | { readonly kind: 'state-saved'; readonly position: number }
   | { readonly kind: 'sample-verdict'; readonly differsFrom: readonly string[] }
   | DigestRequest;
@@ -53,12 +53,25 @@ export type DigestReply =
   | { readonly kind: 'digest-failed'; readonly reason: string }
   | ({ readonly kind: 'digest'; readonly index: number } & StateDigest);
 
+export interface RestoreChecked {
+  readonly kind: 'restore-checked';
+  /** Absent while the machine is busy. */
+  readonly isRestorable?: boolean;
+}
+
 export type CheckReply =
   /** Each problem is the text after the member's name. */
   | { readonly kind: 'problems'; readonly problems: readonly string[] }
   /** Whether each command must be rejected, or null if the machine cannot tell which commands add data. */
   | { readonly kind: 'screened'; readonly rejected: readonly boolean[] | null }
-  | { readonly kind: 'applied-position'; readonly position: number; readonly needsSave: boolean }
+  /** With `needsReplay`, the member has unsaved commands that it has not applied since its start. */
+  | {
+      readonly kind: 'applied-position';
+      readonly position: number;
+      readonly needsSave: boolean;
+      readonly needsReplay?: boolean;
+    }
+  | RestoreChecked
   | { readonly kind: 'samples'; readonly samples: readonly Sample[] }
   | DigestReply;
 

@@ -1,18 +1,24 @@
 /** Saves the state of this process's members before they stop, so that the next start has no commands to run again. */
 import type { ClientHost, Lifetime } from '@troupe/service-kit';
-import { askCheck, type CheckedMember, type StartedMembers } from './check-messages.ts';
+import { askCheck, type CheckedMember, type RestoreChecked, type StartedMembers } from './check-messages.ts';
 
 /**
  * Asks a member's core for a snapshot that covers `position`. Resolves with true if it is durable, with false if it has
  * failed, and with undefined to be called again.
  */
-export type SaveState = (
-  ask: <Reply>(request: object) => Promise<Reply | undefined>,
-  position: number,
-) => Promise<boolean | undefined>;
+export type SaveState = (ask: Ask, position: number) => Promise<boolean | undefined>;
+
+type Ask = <Reply>(request: object) => Promise<Reply | undefined>;
+
+export interface StopSteps {
+  /** A request that makes a member find out whether it has replayed its log, if it cannot tell otherwise. */
+  readonly barrier?: object;
+  /** Runs when a member has saved its state. */
+  readonly afterSave?: (member: string, position: number) => Promise<void>;
+}
 
 /** @units milliseconds */
-const TIMEOUT = { local: 5_000, remote: 500, catchUp: 2_000, save: 10_000 } as const;
+const TIMEOUT = { local: 5_000, remote: 500, replay: 5_000, catchUp: 2_000, check: 30_000, save: 10_000 } as const;
 const POLL_MILLISECONDS = 10;
 /** Commands that are applied after this many saves are replayed, as after a crash. */
 const ROUNDS_MAX = 4;
@@ -23,7 +29,7 @@ const ROUNDS_MAX = 4;
  * A group that stops as a whole rejects new commands, and saves until those in flight are included. In a shutdown it does
  * so only after the program's actors have stopped, because their hooks may write.
  */
-export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: SaveState): void {
+export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: SaveState, steps: StopSteps = {}): void {
   const { host, name: group } = lifetime;
   const { ids, local, find } = members;
   const isWhole = (): boolean => [...ids()].every((id) => local().includes(id));
@@ -33,12 +39,16 @@ export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: Sa
   /** Returns false if no command has been applied since the last round. */
   const round = async (): Promise<boolean> => {
     if (host.isEnded || local().length === 0) return false;
+    if (savedAt === undefined) await awaitReplay(host, members, steps.barrier);
     const { answering, goal } = await catchUp(host, { ...members, ids: asked }, savedAt);
     asked = () => answering;
     if (goal === savedAt) return false;
     const saves = local().map(async (member) => {
-      if (answering.includes(member) && !(await saveMember(host, find(member), save)))
+      if (!answering.includes(member)) return;
+      const outcome = await saveMember(host, find(member), save);
+      if (outcome === 'failed')
         host.log.warn({ group, member }, 'a member could not save its state, so its next start replays its log');
+      else if (outcome !== 'skipped') await steps.afterSave?.(member, outcome.position);
     });
     await Promise.all(saves);
     savedAt = goal;
@@ -71,6 +81,22 @@ async function positionOf(host: ClientHost, member: CheckedMember | undefined, t
   return reply?.kind === 'applied-position' ? reply : undefined;
 }
 
+/** A member that has just started may need a leader to replay its log. Without a majority, waiting would not help. */
+async function awaitReplay(host: ClientHost, { ids, local, find }: StartedMembers, barrier?: object): Promise<void> {
+  const replaying = async (members: readonly string[]): Promise<string[]> => {
+    const replies = await Promise.all(members.map((id) => positionOf(host, find(id), TIMEOUT.remote)));
+    return members.filter((_, at) => replies[at]?.needsReplay);
+  };
+  let left = await replaying(local());
+  if (left.length === 0) return;
+  const replies = await Promise.all([...ids()].map((id) => positionOf(host, find(id), TIMEOUT.remote)));
+  if (2 * replies.filter((reply) => reply !== undefined).length <= replies.length) return;
+  if (barrier)
+    for (const id of left) void askCheck<unknown, object>(host, find(id), barrier, { timeout: TIMEOUT.replay });
+  for (const end = host.now() + TIMEOUT.replay; left.length > 0 && host.now() < end; left = await replaying(left))
+    await host.sleep(POLL_MILLISECONDS);
+}
+
 /**
  * Waits until the members have applied every acknowledged command, and returns those that answer. It also waits for other
  * processes, which may stop next and then have no quorum to learn from.
@@ -94,19 +120,34 @@ async function catchUp(host: ClientHost, { ids, local, find }: StartedMembers, s
   return { answering: first.map(({ id }) => id), goal };
 }
 
-async function saveMember(host: ClientHost, member: CheckedMember | undefined, save: SaveState): Promise<boolean> {
+/** A member that skips the save has nothing to save, or has logged why it keeps its log. */
+async function saveMember(
+  host: ClientHost,
+  member: CheckedMember | undefined,
+  save: SaveState,
+): Promise<{ readonly position: number } | 'skipped' | 'failed'> {
   const own = await positionOf(host, member, TIMEOUT.local);
-  if (!own?.needsSave) return own !== undefined;
-  let end = host.now() + TIMEOUT.save;
+  if (!own?.needsSave) return own === undefined || own.needsReplay ? 'failed' : 'skipped';
+  const { position } = own;
+  let end = 0;
   const ask = async <Reply>(request: object): Promise<Reply | undefined> => {
     const reply = await askCheck<Reply, object>(host, member, request, { timeout: Math.max(1, end - host.now()) });
     if (reply === undefined) end = 0;
     return reply;
   };
-  for (; host.now() < end; await host.sleep(POLL_MILLISECONDS)) {
-    const isSaved = await save(ask, own.position);
-    if (isSaved) await ask({ kind: 'state-saved', position: own.position });
-    if (isSaved !== undefined) return isSaved;
-  }
-  return false;
+  const poll = async (timeout: number, attempt: () => Promise<boolean | undefined>): Promise<boolean | undefined> => {
+    for (end = host.now() + timeout; host.now() < end; await host.sleep(POLL_MILLISECONDS)) {
+      const result = await attempt();
+      if (result !== undefined) return result;
+    }
+    return undefined;
+  };
+  const isRestorable = await poll(
+    TIMEOUT.check,
+    async () => (await ask<RestoreChecked>({ kind: 'check-restore' }))?.isRestorable,
+  );
+  if (isRestorable === false) return 'skipped';
+  if (!isRestorable || !(await poll(TIMEOUT.save, () => save(ask, position)))) return 'failed';
+  await ask({ kind: 'state-saved', position });
+  return own.needsReplay ? 'failed' : { position };
 }

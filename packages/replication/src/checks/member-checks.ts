@@ -9,9 +9,9 @@ import { runsUserCode } from '@troupe/state-machine/internal';
 import type { MemberState } from '../member-machine.ts';
 import { type AnyMachine, askCheck, type CheckReply, type CheckRequest } from './check-messages.ts';
 import { EarlySnapshots } from './early-snapshots.ts';
+import { withReplayCheck } from './log-replay.ts';
 import { MemberDigests } from './member-digests.ts';
 import { MemberMemory } from './member-memory.ts';
-import { codeOf, ReplayCheck } from './replay-check.ts';
 
 interface Start {
   readonly group: string;
@@ -19,15 +19,20 @@ interface Start {
   readonly peersKey?: string;
 }
 
-type Checks<Running> = (ctx: Context, start: Start, running: Running) => Companion;
+type Checks<Running> = (ctx: Context, start: Start, running: Running, core?: unknown) => Companion;
 
-/** Returns the memory guard, the digests and the replay check of a member that runs `logMachine`. */
+/**
+ * Returns the memory guard, the digests and the replay check of a member that runs `logMachine`.
+ *
+ * @param progressOf returns the core's last applied position, and the last one in its log
+ */
 export function logChecks(
   protocol: string,
   machine: AnyMachine,
-  locationIn?: (options: never) => StoreLocation | null,
+  locationIn: (options: never) => StoreLocation | null,
+  progressOf: (core: never) => readonly [applied: number, last: number],
 ): Checks<RunningMachine> {
-  return (ctx, start, running) => {
+  return (ctx, start, running, core) => {
     const { self, nodes } = start.options;
     const state = () => stateOf(running);
     const rank = nodes.includes(self) ? nodes.indexOf(self) : nodes.length;
@@ -41,29 +46,14 @@ export function logChecks(
       new MemberDigests({ host, name, self, rank, machine, state }),
       machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot),
     );
-    const store = runsUserCode(machine) && storeAt(locationIn?.(start.options as never));
-    return store ? withReplayCheck(companion, new ReplayCheck(ctx, store, codeOf(machine)), running) : companion;
-  };
-}
-
-function withReplayCheck(companion: Companion, replay: ReplayCheck, running: RunningMachine): Companion {
-  running.onResults = (commands, results) => {
-    let first = 0;
-    // The commands of a Paxos slot share an index.
-    for (const [at, { index }] of commands.entries())
-      if (commands[at + 1]?.index !== index) replay.onResult(index, results.slice(first, (first = at + 1)));
-  };
-  return {
-    answer: (request: CheckRequest) => companion.answer(request) ?? replay.answer(request),
-    onApplied(command: MachineCommand, result) {
-      companion.onApplied(command, result);
-      if (command.kind === 'snapshot' && !command.goesOn) replay.onSnapshot();
-      if (command.kind === 'restore') replay.onRestored(stateOf(running).index);
-    },
-    stop() {
-      companion.stop();
-      replay.stop();
-    },
+    const store = runsUserCode(machine) && storeAt(locationIn(start.options as never));
+    if (!store) return companion;
+    const [, lastAtStart] = progressOf(core as never);
+    const hasReplayed = (): boolean => {
+      const [applied, last] = progressOf(core as never);
+      return applied >= Math.min(last, lastAtStart);
+    };
+    return withReplayCheck(companion, { ctx, store, machine, running, hasReplayed });
   };
 }
 

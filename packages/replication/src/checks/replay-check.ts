@@ -4,6 +4,9 @@
  * The member sums the hashes of its results. It stores that sum for the position of each recent snapshot, where a replay
  * can begin, and for its latest position. Replies do not wait for that write, so a crash can leave the last results
  * unchecked. A change of code after a crash is therefore logged even if no result is known to differ.
+ *
+ * A member whose replay has differed keeps serving, but does not save its state when it stops. Its further results rest
+ * on the wrong state, so they do not count against a later replay with the previous code.
  */
 import { type Context, Refusal } from '@troupe/actors';
 import { CoreProblems } from '@troupe/actors/internal';
@@ -12,6 +15,7 @@ import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
 import type { AnyMachine, CheckReply, CheckRequest } from './check-messages.ts';
+import type { RestoreCheck } from './restore-check.ts';
 import { hashOf, mix } from './state-digest.ts';
 
 type Mark = readonly [position: number, sum: number];
@@ -23,6 +27,18 @@ interface StoredResults {
   /** The position of the snapshot of the last clean stop. */
   readonly saved: number;
   readonly marks: readonly Mark[];
+  /** The last position before a replay differed. Absent if none has. */
+  readonly trusted?: number;
+}
+
+export interface ReplaySetup {
+  /** The source text that the results depend on. */
+  readonly code: string;
+  /** The name of the value in the store. @default 'results' */
+  readonly name?: string;
+  /** Whether the member has applied all that its log held at its start. After a crash, the marks may end earlier. */
+  readonly hasReplayed?: () => boolean;
+  readonly restoreCheck?: RestoreCheck | undefined;
 }
 
 const FORMAT = 1;
@@ -32,7 +48,12 @@ const MARKS_MAX = 256;
 const WRITE_DELAY = 25;
 /** The kinds of the requests that carry commands, on Raft and Paxos and on the others. */
 const COMMANDS: readonly unknown[] = ['propose', 'request'];
-const REMEDY = 'To keep the earlier results, start the previous code, stop it cleanly, and then deploy this code.';
+const REMEDY = 'start the previous code, stop it cleanly, and then deploy this code.';
+const ADVICE = {
+  keep: `To keep the earlier results, ${REMEDY}`,
+  keepOrAccept: `To keep the earlier results, ${REMEDY} To accept the new ones, restart this code twice.`,
+  accepted: `The next clean stop makes the new results permanent. To keep the earlier ones, kill the process, ${REMEDY}`,
+} as const;
 
 /** Returns the source text that a machine's results depend on, apart from the functions that it calls. */
 export const codeOf = (machine: AnyMachine): string => hooksOf(machine).code ?? `${machine.create}${machine.apply}`;
@@ -44,18 +65,25 @@ export class ReplayCheck {
   readonly #name: string;
   readonly #code: number;
   readonly #problems: CoreProblems;
+  readonly #hasReplayed: () => boolean;
+  readonly #restoreCheck: RestoreCheck | undefined;
   /** The marks up to the current position, and the stored marks after it. */
   #passed: Mark[] = [];
   #ahead: Mark[] = [];
   #position = 0;
   #sum = 0;
   #saved = 0;
+  /** Up to this position, a fallback snapshot replaces a replay that differs, or may yet do so. */
+  #corrected = 0;
+  /** The first position up to `#corrected` at which the replay has differed. */
+  #correctedDifference: number | undefined;
+  #trusted: number | undefined;
   #hasDiffered = false;
+  #hasSaved = false;
   #isStopping = false;
   #cancelWrite: Cancel | undefined;
 
-  /** @param name the name of the value in the store */
-  constructor(ctx: Context, store: OpenStore, code: string, name = 'results') {
+  constructor(ctx: Context, store: OpenStore, { code, name = 'results', hasReplayed, restoreCheck }: ReplaySetup) {
     this.#ctx = ctx;
     this.#store = store;
     this.#name = name;
@@ -63,10 +91,14 @@ export class ReplayCheck {
     this.#problems = new CoreProblems(ctx);
     const bytes = store()?.get(name);
     const stored = bytes && (plainFromBytes(bytes) as StoredResults);
+    this.#hasReplayed = () => stored?.isStoppedCleanly || (hasReplayed?.() ?? true);
+    this.#restoreCheck = restoreCheck;
+    this.#corrected = restoreCheck?.pending ?? 0;
     if (stored?.format === FORMAT) {
+      this.#trusted = stored.trusted;
       this.#ahead = [...stored.marks];
       this.#saved = stored.saved;
-      if (!stored.isStoppedCleanly && stored.code !== this.#code)
+      if (!stored.isStoppedCleanly && stored.code !== this.#code && stored.trusted === undefined)
         ctx.log.warn(
           { member: ctx.name },
           'a member did not stop cleanly and its code has changed, so its latest commands are replayed with the new code. If that changes their effect, kill it, start the previous code, and stop that cleanly',
@@ -76,8 +108,18 @@ export class ReplayCheck {
   }
 
   /** Whether the member has yet to reach the position that it had before it restarted. */
-  get isReplaying(): boolean {
+  get #isReplaying(): boolean {
     return this.#latest > this.#position;
+  }
+
+  /** A snapshot would make a wrong replay permanent. */
+  get maySave(): boolean {
+    return !this.#hasDiffered && !this.#isReplaying;
+  }
+
+  /** The position after whose commands `settleFallback` must be called. */
+  get fallbackPosition(): number | undefined {
+    return this.#restoreCheck?.pending;
   }
 
   get #latest(): number {
@@ -92,12 +134,32 @@ export class ReplayCheck {
     while (this.#ahead.length > 0 && (this.#ahead[0] as Mark)[0] <= position) {
       const [at, sum] = this.#ahead.shift() as Mark;
       if (at < position) continue;
-      // PBFT replays up to the snapshot of a clean stop, and then corrects its state.
-      if (sum !== this.#sum && at > this.#saved) this.#report(at);
-      this.#sum = sum;
-      this.#passed.push([at, sum]);
+      this.#compare(at, sum);
+      this.#passed.push([at, this.#sum]);
     }
+    if (!this.#hasDiffered && this.#ahead.length === 0) this.#trusted = undefined;
     this.#cancelWrite ??= clientHost(this.#ctx).after(WRITE_DELAY, () => this.#write());
+  }
+
+  /** @param hasFailed whether a replayed command threw */
+  settleFallback(hasFailed = false): void {
+    if (this.#restoreCheck?.settle(hasFailed)) return;
+    this.#corrected = 0;
+    if (this.#correctedDifference !== undefined) this.#report(this.#correctedDifference);
+  }
+
+  /**
+   * For a core that has compared the results itself, with checksums in its log. It takes no periodic snapshots, so a
+   * difference that is found again is accepted.
+   *
+   * @param difference the first position whose results differ
+   */
+  onReplayed(difference: number | undefined): void {
+    const isRepeated = this.#trusted !== undefined;
+    if (difference !== undefined) this.#report(difference, isRepeated ? ADVICE.accepted : ADVICE.keepOrAccept);
+    else this.#trusted = undefined;
+    this.#hasDiffered &&= !isRepeated;
+    this.#write();
   }
 
   /** Call it when a snapshot begins, so that its mark is durable first. */
@@ -105,12 +167,12 @@ export class ReplayCheck {
     if (this.#passed.length === 0) return;
     if (this.#hasDiffered) {
       this.#hasDiffered = false;
+      this.#trusted = undefined;
       this.#problems.clear();
       const detail = `The member ${this.#ctx.name} got other results in a replay than it had acknowledged, and a snapshot has made them permanent. Check the state, and restore a backup if it is wrong.`;
       this.#problems.report(this.#name, detail);
     }
-    this.#passed = this.#withCurrent().slice(-MARKS_MAX);
-    this.#write();
+    this.#mark();
   }
 
   onRestored(position: number): void {
@@ -120,27 +182,65 @@ export class ReplayCheck {
     this.#ahead = own ? this.#ahead.filter(([at]) => at > position) : [];
     this.#position = position;
     this.#sum = own?.[1] ?? 0;
+    if (position >= (this.fallbackPosition ?? Infinity)) this.#restoreCheck?.dropUpTo(position);
   }
 
   /** @throws a Refusal for a client's command after 'stop-commands' */
   answer(request: CheckRequest | undefined): CheckReply | undefined {
     if (this.#isStopping && COMMANDS.includes(request?.kind)) throw new Refusal('The group is stopping.');
     if (request?.kind === 'stop-commands') this.#isStopping = true;
-    else if (request?.kind === 'state-saved') this.#saved = request.position;
+    else if (request?.kind === 'check-restore') return { kind: 'restore-checked', isRestorable: this.#checkRestore() };
+    else if (request?.kind === 'state-saved') this.#onSaved(request.position);
     else if (request?.kind !== 'applied-position') return undefined;
-    // A snapshot would make a wrong replay permanent.
-    const needsSave = this.#position > this.#saved && !this.isReplaying && !this.#hasDiffered;
-    return { kind: 'applied-position', position: this.#position, needsSave };
+    const needsSave = this.#position > this.#saved && this.maySave;
+    const needsReplay = (this.#isReplaying && this.#latest > this.#saved) || !this.#hasReplayed();
+    return { kind: 'applied-position', position: this.#position, needsSave, needsReplay };
   }
 
   stop(): void {
-    this.#write(this.#latest <= this.#saved);
+    // Other processes may have added commands since the save. Their marks are complete, unlike those of a crash.
+    this.#write((this.#hasSaved || this.#latest <= this.#saved) && this.#hasReplayed());
     this.#problems.clear();
   }
 
-  #report(position: number): void {
+  #checkRestore(): boolean {
+    if (this.#restoreCheck?.check(this.#position) ?? true) return true;
+    this.#hasSaved = true;
+    this.#mark();
+    return false;
+  }
+
+  #onSaved(position: number): void {
+    this.#saved = position;
+    this.#hasSaved = true;
+    this.#restoreCheck?.dropUpTo(position);
+  }
+
+  #compare(position: number, sum: number): void {
+    if (sum === this.#sum) return;
+    if (position > (this.#trusted ?? Infinity) && !this.#hasDiffered) {
+      if (this.#ahead.length > 0) return;
+      return this.#ctx.log.warn(
+        { member: this.#ctx.name, after: this.#trusted, upTo: position },
+        'a member has its earlier results again. The commands that it applied to the wrong state now have other results',
+      );
+    }
+    this.#sum = sum;
+    // PBFT replays up to the snapshot of a clean stop, and then corrects its state.
+    if (position <= this.#saved) return;
+    if (position <= this.#corrected) this.#correctedDifference ??= position;
+    else this.#report(position);
+  }
+
+  #mark(): void {
+    this.#passed = this.#withCurrent().slice(-MARKS_MAX);
+    this.#write();
+  }
+
+  #report(position: number, advice: string = ADVICE.keep): void {
     this.#hasDiffered = true;
-    const detail = `The member ${this.#ctx.name} replayed its log up to position ${position}, and got other results than it had acknowledged. Its code has changed since a crash, or is not deterministic. ${REMEDY}`;
+    this.#trusted ??= this.#latest;
+    const detail = `The member ${this.#ctx.name} replayed its log up to position ${position}, and got other results than it had acknowledged. Its code has changed, or is not deterministic. ${advice}`;
     this.#problems.report(this.#name, detail);
   }
 
@@ -152,7 +252,14 @@ export class ReplayCheck {
   #write(isStoppedCleanly = false): void {
     this.#cancelWrite = void this.#cancelWrite?.();
     const marks = [...this.#withCurrent(), ...this.#ahead];
-    const stored: StoredResults = { format: FORMAT, code: this.#code, isStoppedCleanly, saved: this.#saved, marks };
+    const stored: StoredResults = {
+      format: FORMAT,
+      code: this.#code,
+      isStoppedCleanly,
+      saved: this.#saved,
+      marks,
+      ...(this.#trusted !== undefined && { trusted: this.#trusted }),
+    };
     const write = async (): Promise<void> => {
       this.#store()?.write({ values: { [this.#name]: plainToBytes(stored) } });
       await this.#store()?.sync();

@@ -77,6 +77,12 @@ interface Deletion {
   readonly bytes: number;
 }
 
+const INTERNAL_FIELDS: readonly PropertyKey[] = ['keys', 'leases', 'changes', 'copies'];
+
+/** Whether this is a structure of a key-value store, which `restore` rebuilds in another layout. */
+export const isStoreInternal = (owner: object, field: PropertyKey): boolean =>
+  INTERNAL_FIELDS.includes(field) && (owner as Partial<KeyValueState>).keys instanceof OrderedKeys;
+
 export function emptyStore(limits: KeyValueLimits, revision: number): KeyValueState {
   return {
     revision,

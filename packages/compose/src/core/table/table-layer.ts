@@ -20,9 +20,9 @@ import {
   TroupeError,
 } from '@troupe/protocol';
 import { copyValue, drawNonce, reportProblem } from '@troupe/protocol/internal';
+import { reportEdit } from '../checksums.ts';
 import { FORMAT, guarded, type HandlerRequest, has, SAVE, unknownHandler } from '../handlers.ts';
 import { afterWrite, copy, failed, type HandlerReply } from '../outcome.ts';
-import { reportEdit } from '../replay.ts';
 import {
   ENCODED,
   packRequest,
@@ -45,9 +45,14 @@ export interface TableHost {
   /** Whether a write with this time must wait for a later step. */
   holds(time: number): boolean;
   onResult(reply: TableReply): void;
-  onCheckpoint(): void;
-  onRestored(): void;
+  onCheckpoint(stored: StoredTable): void;
+  onRestored(stored: StoredTable): void;
+  /** Called when a call of this member has been delivered, and with it all that the log held at the start. */
+  onAccepted(): void;
 }
+
+/** The handler of a request that is ordered like a read, and runs nothing. */
+export const BARRIER = 'troupe/barrier';
 
 /** By the state of a layer. */
 export const tableHosts: WeakMap<object, TableHost> = new WeakMap();
@@ -148,7 +153,7 @@ function onRequest(
   { id, request, now }: RequestEvent<HandlerRequest>,
   out: Out,
 ): void {
-  const isRead = has(reads, request?.handler);
+  const isRead = has(reads, request?.handler) || request?.handler === BARRIER;
   if (!isRead && !has(on, request?.handler)) {
     if (request?.handler !== SAVE)
       return out.reply(id, failed(unknownHandler(request?.handler, { ...on, ...reads }), ''));
@@ -202,7 +207,7 @@ function deliver(table: Table, state: State, { from, message, index }: DurableDe
 function* restore(state: State, task: Extract<Task, { kind: 'restore' }>): Generator<void, void, void> {
   const stored = task.state as Checkpoint;
   Object.assign(state, yield* restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
-  tableHosts.get(state)?.onRestored();
+  tableHosts.get(state)?.onRestored(stored);
 }
 
 /** Returns the checkpoint, or why it has failed. */
@@ -219,7 +224,7 @@ function storeCheckpoint(state: State, result: Checkpoint | string, token: numbe
   if (hasFailed || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', hasFailed ? result : '');
   state.hasFailedCheckpoint = hasFailed;
   if (!hasFailed) {
-    tableHosts.get(state)?.onCheckpoint();
+    tableHosts.get(state)?.onCheckpoint(result);
     out.request({ kind: 'checkpoint', index: state.index ?? 0, state: result, flush: token !== undefined }, token);
   } else if (token !== undefined)
     state.tasks?.push({ kind: 'replied', token, reply: { kind: 'rejected', reason: 'invalid', detail: result } });
@@ -230,12 +235,13 @@ function onReplied(table: Table, state: State, sequence: number, reply: DurableB
   const { id, read: call } = assertDefined(pending.get(sequence), 'a reply to a pending broadcast');
   pending.delete(sequence);
   while (state.oldest < state.next && !pending.has(state.oldest)) state.oldest++;
+  if (reply.kind === 'accepted' && call?.handler !== SAVE) tableHosts.get(state)?.onAccepted();
   if (reply.kind === 'rejected') {
     const code = reply.reason === 'log-full' ? 'TROUPE_SERVICE_OVERLOADED' : 'TROUPE_VALUE_REFUSED';
     out.reply(id, failed(new TroupeError(code, reply.detail), ''));
   } else if (call === null) {
     const kept = assertDefined(replies.get(self)?.get(sequence), 'an accepted call to have a reply');
     out.reply(id, afterWrite(unpackReply(copy(kept))));
-  } else if (call.handler === SAVE) out.reply(id, { value: true });
+  } else if (call.handler === SAVE || call.handler === BARRIER) out.reply(id, { value: true });
   else out.reply(id, unpackReply(read(table, state, call, tableContext(call.time ?? 0, call.seed ?? ''), true)));
 }

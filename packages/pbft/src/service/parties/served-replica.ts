@@ -24,12 +24,15 @@ const REPORTS: readonly unknown[] = [
 ];
 /** Each record may cause a disk write, so a party's further records are ignored for this long. @units milliseconds */
 const RECORD_INTERVAL = 100;
+/** A party that stops may ask for a checkpoint. A faulty one must not cause one for each command. @units milliseconds */
+const FILL_INTERVAL = 10_000;
 
 export function servedReplica(lifetime: Lifetime, party: Party, replica: ReplicaRef): Served {
   const { host } = lifetime;
   const settings = pbftSettings({ ...party.settings.shared, self: party.self });
   const keeper = recordOf(lifetime);
   const recordDueAt = new Map<string, number>();
+  const fillDueAt = new Map<string, number>();
 
   async function exchangeRecords(from: string, record: unknown): Promise<unknown> {
     const report = reportOf(from, record);
@@ -53,7 +56,10 @@ export function servedReplica(lifetime: Lifetime, party: Party, replica: Replica
     onReport(from, request) {
       const { kind, record } = fieldsOf(request);
       if (kind === 'record' && party.dialers.has(from as NodeId)) return exchangeRecords(from, record);
-      if (!REPORTS.includes(kind)) return Promise.resolve({ kind: 'dropped', reason: 'malformed' });
+      const mayFill =
+        kind === 'fill-interval' && party.dialers.has(from as NodeId) && host.now() >= (fillDueAt.get(from) ?? 0);
+      if (mayFill) fillDueAt.set(from, host.now() + FILL_INTERVAL);
+      else if (!REPORTS.includes(kind)) return Promise.resolve({ kind: 'dropped', reason: 'malformed' });
       return replica.ask.request({ kind } as PbftRequest, ASK);
     },
     whenHandled: () => replica.ask.request({ kind: 'proofs' }, ASK),

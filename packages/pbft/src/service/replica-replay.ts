@@ -1,0 +1,71 @@
+/** Connects the replay check and the restore check to a replica. */
+import type { Context } from '@troupe/actors';
+import type { Companion } from '@troupe/actors/internal';
+import { type CheckRequest, codeOf, ReplayCheck, RestoreCheck, snapshotCodeOf } from '@troupe/replication/internal';
+import type { OpenStore } from '@troupe/service-kit/internal';
+import type { StateMachine } from '@troupe/state-machine';
+import { hooksOf } from '@troupe/state-machine/internal';
+import type { PbftState } from '../core/state.ts';
+import type { PbftCommand, PbftResult } from '../index.ts';
+import type { Running } from './replica-machine.ts';
+import type { AgreedPosition } from './stop-checkpoint.ts';
+
+export function replayChecks(
+  ctx: Context,
+  store: OpenStore,
+  machine: StateMachine<unknown, never, never, unknown, unknown>,
+  running: Running<unknown>,
+  core: PbftState,
+): Companion {
+  const restoreCheck = new RestoreCheck(ctx, store, {
+    code: snapshotCodeOf(machine),
+    current: () => running.state,
+    userState: (state) => hooksOf(machine).userState?.(state) ?? state,
+    snapshot: () => machine.snapshot(running.state),
+    restore: (data) => machine.restore(new Uint8Array(data)),
+    replace: (state) => Object.assign(running, { state }),
+  });
+  const hasReplayed = (): boolean => core.lastExecuted >= (core.preparedAtStart ?? Infinity);
+  const replay = new ReplayCheck(ctx, store, { code: codeOf(machine), hasReplayed, restoreCheck });
+  running.onWritten = (index) => {
+    if (index === replay.fallbackPosition) replay.settleFallback();
+  };
+
+  let position = 0;
+  let checkpoint = { sequence: 0, position };
+  let agreed = 0;
+  const agreedPosition = (): number =>
+    (agreed = checkpoint.sequence <= core.durable.stable.sequence ? checkpoint.position : agreed);
+  const onSnapshot = ({ length }: Uint8Array): void => {
+    restoreCheck.snapshotBytes = length;
+    agreedPosition();
+    const { lastExecuted: sequence, settings } = core;
+    if (sequence % settings.checkpointInterval === 0) checkpoint = { sequence, position };
+  };
+  return {
+    answer(request: CheckRequest | { readonly kind: 'agreed-position' } | undefined) {
+      if (request?.kind === 'agreed-position')
+        return { position: agreedPosition(), lastExecuted: core.lastExecuted } satisfies AgreedPosition;
+      // The state is ahead of the position while a batch runs over several turns.
+      if (request?.kind === 'check-restore' && (running.at?.index ?? 0) !== position)
+        return { kind: 'restore-checked' };
+      const reply = replay.answer(request);
+      // An earlier stop may have saved the state without reaching a checkpoint.
+      const needsCheckpoint = reply?.kind === 'applied-position' && replay.maySave && position > agreedPosition();
+      return needsCheckpoint ? { ...reply, needsSave: true } : reply;
+    },
+    onApplied(command: PbftCommand, result: PbftResult) {
+      if (result.kind === 'snapshot') {
+        replay.onSnapshot();
+        onSnapshot(result.data);
+      } else if (command.kind === 'restore') {
+        position = command.at?.index ?? 0;
+        replay.onRestored(position);
+        onSnapshot(command.data);
+      } else if (command.kind === 'execute' && result.kind === 'results')
+        for (const [at, { index, isQuery }] of command.operations.entries())
+          if (!isQuery) replay.onResult((position = index), result.results[at]);
+    },
+    stop: () => replay.stop(),
+  };
+}

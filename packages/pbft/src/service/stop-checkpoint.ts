@@ -1,0 +1,43 @@
+/**
+ * Brings the group to its next checkpoint when a replica stops. The snapshot of a stop is only local, so a new replica
+ * would otherwise run the latest commands from the others' logs, with whatever code it has by then.
+ */
+import { askCheck, type StartedMembers } from '@troupe/replication/internal';
+import type { Lifetime } from '@troupe/service-kit';
+
+/** A replica's reply to the request 'agreed-position'. */
+export interface AgreedPosition {
+  /** The index of the last command that its stable checkpoint covers. */
+  readonly position: number;
+  readonly lastExecuted: number;
+}
+
+/** The group may lack a quorum, or have a primary of release 0.5, so the wait ends when it is idle. @units milliseconds */
+const TIMEOUT = { idle: 2_000, total: 10_000 } as const;
+const POLL_MILLISECONDS = 10;
+const POLLS_PER_REQUEST = 25;
+
+/** Waits until the stable checkpoint of `member` covers `position`, and logs if it does not. */
+export async function reachCheckpoint(
+  { host, name: group }: Lifetime,
+  { ids, find }: StartedMembers,
+  member: string,
+  position: number,
+): Promise<void> {
+  const ask = <Reply>(id: string, kind: string): Promise<Reply | undefined> =>
+    askCheck<Reply, object>(host, find(id), { kind }, { timeout: TIMEOUT.idle });
+  const end = host.now() + TIMEOUT.total;
+  let progress = { lastExecuted: -1, at: host.now() };
+  for (let polls = 0; host.now() < Math.min(end, progress.at + TIMEOUT.idle); polls++) {
+    const agreed = await ask<AgreedPosition>(member, 'agreed-position');
+    if (agreed !== undefined && agreed.position >= position) return;
+    if (agreed !== undefined && agreed.lastExecuted > progress.lastExecuted)
+      progress = { lastExecuted: agreed.lastExecuted, at: host.now() };
+    if (polls % POLLS_PER_REQUEST === 0) for (const id of ids()) void ask(id, 'fill-interval');
+    await host.sleep(POLL_MILLISECONDS);
+  }
+  host.log.warn(
+    { group, member },
+    'a replica has saved its state, but the group has not agreed on a checkpoint. Until it does, a new replica runs the latest commands again',
+  );
+}

@@ -1,0 +1,170 @@
+/**
+ * Checks, before a stop replaces the log with a snapshot, that the snapshot restores the state.
+ *
+ * If it does not, it may have lost data, or only a cache. The member therefore keeps both the log and that snapshot. Its
+ * next start replays the log, and falls back on the snapshot only if edited code has led the replay to another state.
+ */
+import type { Context } from '@troupe/actors';
+import { MemoryGuard, type OpenStore } from '@troupe/service-kit/internal';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { type Difference, differenceOf } from './state-difference.ts';
+import { hashOf } from './state-digest.ts';
+
+/** A member's state at its current position. `Whole` includes what Troupe keeps around the user's state. */
+export interface Restorable<Whole> {
+  /** The source text of the user's snapshot methods. */
+  readonly code: string;
+  current(): Whole;
+  userState(whole: Whole): unknown;
+  snapshot(): Uint8Array;
+  restore(data: Uint8Array): Whole;
+  replace(whole: Whole): void;
+}
+
+interface Fallback {
+  readonly format: number;
+  readonly position: number;
+  readonly code: number;
+  /** The hash of the state itself, or null if a hash cannot cover it. */
+  readonly hash: number | null;
+  readonly detail: string;
+  readonly data: Uint8Array;
+}
+
+const FORMAT = 1;
+/** The check blocks the thread for about a second per 10 MiB. A larger state is saved unchecked, like a periodic snapshot. */
+const CHECKED_BYTES_MAX = 32 << 20;
+/** An estimate of the memory that restoring and comparing take, for each byte of the snapshot. */
+const MEMORY_PER_BYTE = 8;
+
+/** Returns the source text of a machine's snapshot methods. */
+export const snapshotCodeOf = (machine: object): string =>
+  `${['snapshot', 'restore', 'snapshotInTurns', 'restoreInTurns'].map((name) => Reflect.get(machine, name))}`;
+
+/** @internal */
+export class RestoreCheck<Whole = unknown> {
+  /** The size of the latest periodic or restored snapshot. */
+  snapshotBytes = 0;
+  readonly #ctx: Context;
+  readonly #store: OpenStore;
+  readonly #state: Restorable<Whole>;
+  readonly #name: string;
+  /** The stored snapshot, until the replay has reached its position. */
+  #fallback: Fallback | undefined;
+  #hasWarned = false;
+
+  /** @param name the name of the value in the store */
+  constructor(ctx: Context, store: OpenStore, state: Restorable<Whole>, name = 'fallback') {
+    this.#ctx = ctx;
+    this.#store = store;
+    this.#state = state;
+    this.#name = name;
+    const bytes = store()?.get(name);
+    const stored = bytes && (plainFromBytes(bytes) as Fallback);
+    if (stored?.format === FORMAT) this.#fallback = stored;
+  }
+
+  /** The position at which the replay must call `settle`. */
+  get pending(): number | undefined {
+    return this.#fallback?.position;
+  }
+
+  /** Returns whether a snapshot may replace the log. Otherwise it writes the fallback, which the caller must sync. */
+  check(position: number): boolean {
+    if (this.snapshotBytes > CHECKED_BYTES_MAX) return true;
+    const { code } = this.#state;
+    const state = this.#state.userState(this.#state.current());
+    let data: Uint8Array | undefined;
+    let difference: Difference | undefined;
+    try {
+      data = this.#state.snapshot();
+      if (data.length > CHECKED_BYTES_MAX) return true;
+      difference = this.#hasMemoryFor(data)
+        ? differenceOf(state, this.#userStateIn(data))
+        : { kind: 'hidden', detail: 'The memory is too short for a second copy of the state.' };
+    } catch (error) {
+      difference = {
+        kind: 'unusable',
+        detail: `Taking or restoring it threw: ${(error as Error | undefined)?.message}`,
+      };
+    }
+    if (difference === undefined) return true;
+    this.#warn(difference);
+    if (data === undefined || difference.kind === 'unusable') return false;
+    const hash = difference.kind === 'hidden' ? null : hashOrNull(state);
+    const fallback: Fallback = { format: FORMAT, position, code: hashOf(code), hash, detail: difference.detail, data };
+    this.#store()?.write({ values: { [this.#name]: plainToBytes(fallback) } });
+    return false;
+  }
+
+  /**
+   * Replaces the replayed state with the fallback if they differ, and returns whether it did.
+   *
+   * @param hasFailed whether a replayed command threw
+   */
+  settle(hasFailed: boolean): boolean {
+    const fallback = this.#fallback as Fallback;
+    this.#fallback = undefined;
+    if (!hasFailed && this.#keepsReplay(fallback)) return false;
+    this.#state.replace(this.#state.restore(fallback.data));
+    this.#ctx.log.warn(
+      { member: this.#ctx.name, difference: fallback.detail },
+      'a member replayed its log to another state than it had when it stopped, so it continues from its snapshot. If that snapshot omits data, start the previous code with a corrected snapshot and restore',
+    );
+    return true;
+  }
+
+  /** Call it when a durable snapshot has this position. */
+  dropUpTo(position: number): void {
+    if (position < (this.pending ?? 0)) return;
+    this.#fallback = undefined;
+    if (this.#store()?.get(this.#name) !== undefined) this.#store()?.write({ values: { [this.#name]: null } });
+  }
+
+  #keepsReplay({ code, hash, data }: Fallback): boolean {
+    // The user has probably corrected the snapshot, and the old one lacks data.
+    if (code !== hashOf(this.#state.code)) return true;
+    if (hash !== null && hash === hashOrNull(this.#state.userState(this.#state.current()))) return true;
+    try {
+      const replayed = this.#state.snapshot();
+      if (Buffer.compare(replayed, data) === 0) return true;
+      return differenceOf(this.#userStateIn(data), this.#userStateIn(replayed), true) === undefined;
+    } catch {
+      // The fallback is in a format that the machine no longer reads.
+      return true;
+    }
+  }
+
+  #userStateIn(data: Uint8Array): unknown {
+    return this.#state.userState(this.#state.restore(data));
+  }
+
+  #hasMemoryFor({ length }: Uint8Array): boolean {
+    const guard = new MemoryGuard(this.#ctx, () => undefined);
+    guard.isFull();
+    const { used = 0, limit = Infinity } = guard.reading ?? {};
+    return used + MEMORY_PER_BYTE * length < limit;
+  }
+
+  #warn({ kind, detail }: Difference): void {
+    if (this.#hasWarned) return;
+    this.#hasWarned = true;
+    const { log, name: member } = this.#ctx;
+    const fields = { member, difference: detail };
+    if (kind === 'hidden') log.info(fields, 'a member keeps its log, because it cannot check its snapshot');
+    else
+      log.warn(
+        fields,
+        'a member keeps its log, because its snapshot does not restore its state. Unless the difference is only a cache, correct snapshot and restore, or the next periodic snapshot loses data',
+      );
+  }
+}
+
+function hashOrNull(state: unknown): number | null {
+  try {
+    return hashOf(state);
+  } catch {
+    // The state has a cycle.
+    return null;
+  }
+}

@@ -1,0 +1,138 @@
+/**
+ * Finds what a restored state lacks. It ignores what serialization usually changes without losing data: the order of
+ * keys and entries, which objects are shared, fields that are undefined, null prototypes, and `Buffer` or `Uint8Array`.
+ */
+import { types } from 'node:util';
+import { isInstance } from '@troupe/protocol';
+import { isRecord } from '@troupe/protocol/internal';
+import { isStoreInternal } from '@troupe/state-machine/internal';
+
+export interface Difference {
+  /**
+   * - `changed`: a value is missing or different. It may be a cache.
+   * - `unusable`: a Map or Set has become a plain object, on which the machine cannot work.
+   * - `hidden`: nothing visible differs, but private fields, a closure or a native object may.
+   */
+  readonly kind: 'changed' | 'unusable' | 'hidden';
+  /** A sentence that names the path, and no values. */
+  readonly detail: string;
+}
+
+interface Pair {
+  readonly original: unknown;
+  readonly restored: unknown;
+  readonly key: unknown;
+  readonly parent: Pair | undefined;
+}
+
+type Add = (key: unknown, original: unknown, restored: unknown) => void;
+
+/** Matches the source text of a class that keeps data outside its properties. */
+const HIDES_DATA = /\.#|\[native code\]/;
+const KEY_LENGTH_MAX = 40;
+
+/** Returns the first difference, or undefined if there is none. @param mayGrow ignores new fields at the top level */
+export function differenceOf(state: unknown, restoredState: unknown, mayGrow = false): Difference | undefined {
+  let pair: Pair | undefined = { original: state, restored: restoredState, key: 'state', parent: undefined };
+  const pending: Pair[] = [];
+  const add: Add = (key, original, restored) => {
+    if (original !== restored && !Object.is(original, restored))
+      pending.push({ original, restored, key, parent: pair });
+  };
+  /** Only an object that holds other objects can be part of a cycle. */
+  const visited = new Map<object, unknown>();
+  let hidden: Difference | undefined;
+  for (; pair !== undefined; pair = pending.pop()) {
+    const { original, restored } = pair;
+    const type = typeOf(original);
+    if (type !== typeOf(restored)) {
+      const isUnusable = (types.isMap(original) || types.isSet(original)) && typeOf(restored) === 'Object';
+      const detail = `${pathOf(pair)} has the type ${type}, and is restored as ${typeOf(restored)}.`;
+      return { kind: isUnusable ? 'unusable' : 'changed', detail };
+    }
+    if (type === 'function' || (isObject(original) && hidesData(original)))
+      hidden ??= { kind: 'hidden', detail: `${pathOf(pair)} has the type ${type}, which cannot be inspected.` };
+    if (type === 'function' || original === restored) continue;
+    if (!isObject(original)) return { kind: 'changed', detail: `${pathOf(pair)} is restored with another value.` };
+    if (visited.get(original) === restored) continue;
+    const { length } = pending;
+    if (!addContents(original, restored as object, add))
+      return { kind: 'changed', detail: `${pathOf(pair)} is restored with other contents.` };
+    addFields(original, restored as object, add, mayGrow && pair.parent === undefined);
+    if (pending.length > length) visited.set(original, restored);
+  }
+  return hidden;
+}
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+function typeOf(value: unknown): string {
+  if (!isObject(value)) return value === null ? 'null' : typeof value;
+  if (isRecord(value)) return 'Object';
+  return types.isUint8Array(value) ? 'Uint8Array' : Object.getPrototypeOf(value).constructor?.name;
+}
+
+function hidesData(value: object): boolean {
+  if (isRecord(value) || Array.isArray(value) || isInstance(value) || bytesOf(value) !== undefined) return false;
+  const { isMap, isSet, isDate, isRegExp, isNativeError, isBoxedPrimitive } = types;
+  if ([isMap, isSet, isDate, isRegExp, isNativeError, isBoxedPrimitive].some((is) => is(value))) return false;
+  // The last prototype is that of Object.
+  for (let at = Object.getPrototypeOf(value); Object.getPrototypeOf(at) !== null; at = Object.getPrototypeOf(at))
+    if (HIDES_DATA.test(`${at.constructor}`)) return true;
+  return false;
+}
+
+function bytesOf(value: object): Buffer | undefined {
+  if (ArrayBuffer.isView(value)) return Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+  return types.isAnyArrayBuffer(value) ? Buffer.from(value) : undefined;
+}
+
+/** Compares what an object holds outside its fields, or adds its parts. Returns false if they differ. */
+function addContents(original: object, restored: object, add: Add): boolean {
+  if (Array.isArray(original)) return original.length === (restored as unknown[]).length;
+  if (isRecord(original)) return true;
+  if (types.isMap(original) || types.isSet(original)) return addEntries(original, restored as typeof original, add);
+  if (types.isDate(original) || types.isBoxedPrimitive(original))
+    return Object.is(original.valueOf(), restored.valueOf());
+  if (types.isRegExp(original)) return `${original}` === `${restored}`;
+  return bytesOf(original)?.equals(bytesOf(restored) as Buffer) ?? true;
+}
+
+type Collection = ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>;
+
+/** Keys that are objects are paired by their order. */
+function addEntries(original: Collection, restored: Collection, add: Add): boolean {
+  if (original.size !== restored.size) return false;
+  const objectKeys = restored.keys().filter((key) => isObject(key) && !original.has(key));
+  for (const key of original.keys()) {
+    const match = isObject(key) && !restored.has(key) ? objectKeys.next().value : key;
+    if (!restored.has(match)) return false;
+    add(key, key, match);
+    if ('get' in original && 'get' in restored) add(key, original.get(key), restored.get(match));
+  }
+  return true;
+}
+
+function addFields(original: object, restored: object, add: Add, mayGrow: boolean): void {
+  if (ArrayBuffer.isView(original)) return;
+  if (Array.isArray(original)) {
+    for (let at = 0; at < original.length; at++) add(at, original[at], (restored as unknown[])[at]);
+    if (Object.keys(original).length <= original.length) return;
+  }
+  for (const key of Reflect.ownKeys(original))
+    if (!isStoreInternal(original, key) && (key !== 'stack' || !types.isNativeError(original)))
+      add(key, fieldOf(original, key), fieldOf(restored, key));
+  if (mayGrow) return;
+  for (const key of Object.keys(restored))
+    if (!Object.hasOwn(original, key)) add(key, undefined, fieldOf(restored, key));
+}
+
+const fieldOf = (value: object, key: PropertyKey): unknown =>
+  Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined;
+
+function pathOf(pair: Pair): string {
+  const keys: string[] = [];
+  for (let at: Pair | undefined = pair; at !== undefined; at = at.parent)
+    keys.push(isObject(at.key) ? '*' : String(at.key).slice(0, KEY_LENGTH_MAX));
+  return keys.reverse().join('.');
+}

@@ -1,0 +1,108 @@
+import { plainFromBytes, plainToBytes } from 'troupe/raft';
+import { describe, expect, it } from 'vitest';
+import { allUp, simulateProcesses } from '../simulate.ts';
+import { ENGINES, type Machine, mainOf } from './stop.fixture.ts';
+
+const toJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
+const fromJson = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());
+
+const correct: Machine = {
+  create: () => ({ total: 0, seen: new Set() }),
+  apply(state, amount) {
+    state.seen.add(amount);
+    state.total += amount;
+  },
+  query: (state) => [state.total, state.seen.size],
+  snapshot: plainToBytes,
+  restore: plainFromBytes,
+};
+const setAsJson: Machine = { ...correct, snapshot: toJson, restore: fromJson };
+const omitsSet: Machine = {
+  ...correct,
+  snapshot: ({ total }) => toJson(total),
+  restore: (bytes) => ({ total: fromJson(bytes), seen: new Set() }),
+};
+/** It is correct, because its set is only a cache. */
+const cached: Machine = { ...omitsSet, query: (state) => state.total };
+
+class Totals {
+  #count = 0;
+  total = 0;
+  add(amount: number): void {
+    this.#count++;
+    this.total += amount;
+  }
+  read(): number[] {
+    return [this.total, this.#count];
+  }
+}
+const omitsPrivate: Machine = {
+  create: () => new Totals(),
+  apply: (state, amount) => state.add(amount),
+  query: (state) => state.read(),
+  snapshot: toJson,
+  restore: (bytes) => Object.assign(new Totals(), fromJson(bytes)),
+};
+
+describe.each(ENGINES)('a clean stop on %s', (engine) => {
+  /** Each version adds one amount, and stops cleanly. Returns the last answer and the log. */
+  async function run(first: Machine, ...later: Machine[]): Promise<{ answer: unknown; log: string }> {
+    let answer: unknown;
+    const { logs } = await simulateProcesses({ processes: { a: mainOf(engine, first) } }, async (world) => {
+      await allUp(world);
+      await world.call('a', ({ handle }) => handle.propose(5_000));
+      for (const [at, machine] of later.entries()) {
+        await world.upgrade('a', mainOf(engine, machine));
+        await world.call('a', ({ handle }) => handle.propose(at + 1));
+      }
+      answer = await world.call('a', ({ handle }) => handle.read(null));
+    });
+    return { answer, log: JSON.stringify(logs) };
+  }
+
+  it.each([
+    ['passes a Set to JSON', setAsJson, /does not restore its state/],
+    ['omits a field', omitsSet, /state\.seen/],
+    ['omits a private field', omitsPrivate, /^/],
+    ['cannot be restored', { ...correct, restore: fromJson }, /restoring it threw/],
+  ])('loses nothing if the snapshot %s', async (_, machine, warning) => {
+    const { answer, log } = await run(machine, machine, machine);
+    expect(answer).toEqual([5_003, 3]);
+    expect(log).toMatch(warning);
+  });
+
+  it('loses nothing when the snapshot is then corrected', async () => {
+    expect((await run(omitsSet, correct, correct)).answer).toEqual([5_003, 3]);
+  });
+
+  it('loses nothing when a field is then added to the state', async () => {
+    const before: Machine = {
+      ...correct,
+      snapshot: ({ seen: _, ...rest }) => toJson(rest),
+      restore: (bytes) => ({ ...fromJson(bytes), seen: new Set() }),
+    };
+    const after = { ...before, create: () => ({ total: 0, seen: new Set(), note: '' }) };
+    expect((await run(before, after)).answer).toEqual([5_001, 2]);
+  });
+
+  it.each<[string, Machine['apply']]>([
+    ['changes', (state, amount) => (state.total += Math.min(amount, 1_000))],
+    [
+      'rejects',
+      (state, amount) => {
+        if (amount > 1_000) throw new RangeError('The amount is too large.');
+        state.total += amount;
+      },
+    ],
+  ])('keeps the past of a machine with a cache when an edit %s an old command', async (_, apply) => {
+    const { answer, log } = await run(cached, { ...cached, apply }, { ...cached, apply });
+    expect(answer).toBe(5_003);
+    expect(log).not.toMatch(/other results|did not stop cleanly/);
+  });
+
+  it('has no warning for a correct snapshot', async () => {
+    const { answer, log } = await run(correct, correct);
+    expect(answer).toEqual([5_001, 2]);
+    expect(log).not.toMatch(/keeps its log|could not save|has not agreed/);
+  });
+});
