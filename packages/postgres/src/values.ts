@@ -2,19 +2,19 @@
 
 import type { PostgresClient } from './options.ts';
 
-const [BOOLEAN, BYTEA, SMALLINT, INTEGER, DOUBLE] = [16, 17, 21, 23, 701];
+const [BOOLEAN, BYTEA, SMALLINT, INTEGER] = [16, 17, 21, 23];
 const PARSERS = new Map<number, (text: string) => unknown>([
   [BOOLEAN, (text) => text === 't'],
   [BYTEA, parseBytea],
   [SMALLINT, Number],
   [INTEGER, Number],
-  [DOUBLE, Number],
 ]);
 const types = { getTypeParser: (type: number) => PARSERS.get(type) ?? String };
 
 /**
  * Runs a statement on any `pg` client, and resolves with its rows, or with those of the last of several statements.
- * `boolean`, `bytea`, `smallint`, `integer` and `float8` are parsed. All other types, including `bigint`, are strings.
+ * `boolean`, `bytea`, `smallint` and `integer` are parsed. All other types, including `bigint`, are strings. Do not select
+ * a float, whose text depends on the server's `extra_float_digits`.
  *
  * @param timeout In milliseconds. By default, the client's `query_timeout` applies.
  * @param name Prepares the statement under this name, unless the client has done so before.

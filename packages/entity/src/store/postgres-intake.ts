@@ -66,6 +66,9 @@ interface Head {
   readonly hasStaged: boolean;
 }
 
+/** A `bigint` is read as text. As a float, it would be rounded according to the server's `extra_float_digits`. */
+type Stored<T> = Omit<T, 'position'> & { readonly position: string };
+
 export const bytes = (value: Uint8Array): string =>
   `E'\\\\x${Buffer.from(value.buffer, value.byteOffset, value.length).toString('hex')}'::bytea`;
 const text = (value: string): string => bytes(textBytes(value));
@@ -108,19 +111,21 @@ export class Intake {
 
   async view(type: string): Promise<IntakeView> {
     const { table } = this;
-    const [row] = await this.query<IntakeView>(`SELECT ${numberAt('last', 0)}::float8 AS position,
+    const [row] = await this.query<Stored<IntakeView>>(`SELECT ${numberAt('last', 0)} AS position,
         (SELECT record FROM "${table}" WHERE type = ${text(type)} AND key = '') AS record,
         (SELECT count(*)::integer FROM ${table}_staged WHERE type IN (${quoted(type)}, ${quoted(type + DIRECT)})) AS staged
       FROM (${this.lastOf(text(type))}) AS queue`);
-    return { position: 0, staged: 0, ...row, record: row?.record ? new Uint8Array(row.record) : undefined };
+    const record = row?.record ? new Uint8Array(row.record) : undefined;
+    return { position: Number(row?.position ?? 0), staged: row?.staged ?? 0, record };
   }
 
   /** Returns those of the queues that have messages which their owners have not taken. */
   async waiting(types: readonly string[]): Promise<Head[]> {
     const rows = types.map((type) => `(${quoted(type)}, ${text(type)})`);
-    const heads = await this.query<Head>(`SELECT name AS type, ${this.hasStaged('name')} AS "hasStaged",
-        coalesce((SELECT ${numberAt('last', 0)} FROM (${this.lastOf('stored')}) AS queue WHERE octet_length(last) = ${KEY_BYTES}), 0)::float8 AS position
+    const stored = await this.query<Stored<Head>>(`SELECT name AS type, ${this.hasStaged('name')} AS "hasStaged",
+        coalesce((SELECT ${numberAt('last', 0)} FROM (${this.lastOf('stored')}) AS queue WHERE octet_length(last) = ${KEY_BYTES}), 0) AS position
       FROM (VALUES ${rows.join()}) AS wanted (name, stored)`);
+    const heads = stored.map((head) => ({ ...head, position: Number(head.position) }));
     return heads.filter(({ position, hasStaged }) => position > 0 || hasStaged);
   }
 
@@ -157,7 +162,7 @@ export class Intake {
     const writeNotes = `UNION ALL SELECT collection, key, head || ${digits('id + step')}::bytea
       FROM accepted, (VALUES ${noted.join()}) AS note (key, head, step)
       ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value`;
-    type Row = { position: number; id: number; found: string | null; behind: boolean };
+    type Row = { position: string; id: string; found: string | null; behind: boolean };
     let row: Row | undefined;
     try {
       [row] = await this.locked<Row>(
@@ -167,7 +172,7 @@ export class Intake {
         written AS (
           INSERT INTO ${items} SELECT collection, ${keyOf(`position + ${count}`, `id + ${2 * count}`)}, ${bytes(value)} FROM accepted
           ${noted.length > 0 ? writeNotes : ''})
-        SELECT position::float8, id::float8, found, behind FROM tail`,
+        SELECT position, id, found, behind FROM tail`,
       );
     } catch (error) {
       if (hadNoEffect(error)) throw error;
@@ -181,8 +186,9 @@ export class Intake {
         items: pairs.map(([key, item]) => [textOf(key as Buffer), new Uint8Array(item as Buffer)]),
       };
     }
-    if (row.position + count > positionMax) return { outcome: 'full' };
-    return { outcome: 'stored', position: row.position + count, lastId: row.id + 2 * count };
+    const position = Number(row.position) + count;
+    if (position > positionMax) return { outcome: 'full' };
+    return { outcome: 'stored', position, lastId: Number(row.id) + 2 * count };
   }
 
   /** Moves the committed direct rows to the intake, each as one item, and creates a missing collection. Returns the last position. */
@@ -192,7 +198,7 @@ export class Intake {
     let upTo = `(SELECT max(position) FROM ${staged} WHERE type = ${direct})`;
     for (;;) {
       const limit = MOVES_MAX.value;
-      const [row] = await this.locked<{ position: number; count: number; upTo: string | null }>(
+      const [row] = await this.locked<{ position: string; count: number; upTo: string | null }>(
         type,
         '',
         `moved AS (
@@ -206,11 +212,11 @@ export class Intake {
           INSERT INTO ${items} SELECT collection, decode(split_part(random, ' ', 2), 'hex'),
             decode(split_part(random, ' ', 3), 'hex') || ${digits('id + 2 * step')}::bytea
           FROM tail, numbered WHERE strpos(random, ' ') > 0 ORDER BY step ON CONFLICT DO NOTHING)
-        SELECT (position + count)::float8 AS position, count::integer, ${upTo}::bigint AS "upTo"
+        SELECT position + count AS position, count::integer, ${upTo}::bigint AS "upTo"
         FROM tail, (SELECT count(*) FROM numbered) AS total`,
       );
       if (row === undefined) await this.prepare([{ type, shard: 0, record: undefined }]);
-      else if (row.count < limit) return row.position;
+      else if (row.count < limit) return Number(row.position);
       else upTo = `${row.upTo}`;
     }
   }

@@ -18,7 +18,7 @@ const IS_OF_THIS_SERVER = 'seen_at >= pg_postmaster_start_time()';
 export function listAgeOf(table: string): string {
   const intactSince = `SELECT CASE WHEN ${IS_OF_THIS_SERVER} THEN started_at ELSE pg_postmaster_start_time() END
     FROM ${table}_systems WHERE id = ''`;
-  return `coalesce(abs(extract(epoch FROM now() - (${intactSince}))) * 1000, 0)::float8`;
+  return `least(coalesce(abs(extract(epoch FROM now() - (${intactSince}))) * 1000, 0), 1e9)::integer`;
 }
 
 export async function openPresence(query: Query, table: string): Promise<Presence> {

@@ -146,12 +146,12 @@ export async function openStaging(query: Query, prefix: string, server: ServerWa
       const digests = keys.map((key) => (key === undefined ? '*' : digestOfKey(key)));
       const text = `SELECT CASE WHEN length(random) < ${DIGEST_LENGTH} THEN ''
           WHEN left(random, ${DIGEST_LENGTH}) = ANY($2) THEN left(random, ${DIGEST_LENGTH}) END AS digest,
-        min(position)::float8 AS first, max(position)::float8 AS last FROM ${table} WHERE type = $1 GROUP BY 1`;
-      const rows = await query<{ digest: string | null; first: number; last: number }>(text, type, digests);
+        min(position) AS first, max(position) AS last FROM ${table} WHERE type = $1 GROUP BY 1`;
+      const rows = await query<{ digest: string | null; first: string; last: string }>(text, type, digests);
       const byDigest = new Map(rows.map((row) => [row.digest, row]));
       return digests.map((digest) => {
         const own = digest === '*' ? rows : [digest, ''].flatMap((each) => byDigest.get(each) ?? []);
-        return [Math.min(...own.map(({ first }) => first)), Math.max(...own.map(({ last }) => last))];
+        return [Math.min(...own.map(({ first }) => Number(first))), Math.max(...own.map(({ last }) => Number(last)))];
       });
     },
     oldest(type, skipped) {

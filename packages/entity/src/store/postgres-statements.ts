@@ -193,7 +193,8 @@ export function statements(table: string): Statements {
         ON CONFLICT (collection, key) DO UPDATE SET value = excluded.value)`,
       13,
     ),
-    due: `SELECT type, key, due_at FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
+    // The text of a float would be rounded according to the server's `extra_float_digits`.
+    due: `SELECT type, key, float8send(due_at) AS due FROM "${table}" WHERE shard = ANY($1) AND due_at <= $2 ORDER BY due_at LIMIT $3`,
     keys: `SELECT key FROM "${table}" WHERE type = $1 AND key >= $2 ORDER BY key LIMIT $3`,
     loadItems: firstValues(`SELECT position,
         (SELECT value FROM ${items} WHERE collection = ${collectionOfId} AND key = id.item) AS value

@@ -21,6 +21,7 @@ import { available, storeError } from './errors.ts';
 import { decodeIdentity, encodeIdentity, IDENTITY } from './identity.ts';
 import { Intake } from './postgres-intake.ts';
 import { openPresence } from './postgres-presence.ts';
+import { sequenceCheck } from './postgres-sequence.ts';
 import { ServerWatch } from './postgres-server.ts';
 import { openStaging } from './postgres-staging.ts';
 import { type SaveStatements, type Statements, statements } from './postgres-statements.ts';
@@ -44,6 +45,7 @@ interface Database {
   readonly server: ServerWatch;
   /** The `ctid` of the rows of recent small saves, by `type/key`. */
   readonly addresses: Map<string, string>;
+  checkSequence?: () => Promise<void>;
   close(): Promise<void>;
 }
 
@@ -96,6 +98,8 @@ export async function postgresStore(
     };
     // A role that may only use the tables of an earlier release keeps working, without the later features.
     const staging = await openStaging(query, table, server).catch(mustBeDenial);
+    if (staging) db.checkSequence = sequenceCheck(query, staging.target.table, server, log);
+    await db.checkSequence?.();
     const presence = await openPresence(query, table).catch(mustBeDenial);
     const store = { ...recordStore(db), ...(staging && { staging }), ...(presence && { presence }) };
     try {
@@ -152,7 +156,10 @@ function recordStore(db: Database): OpenEntityStore {
   const epochs = async (text: string, shards: readonly number[]): Promise<number[]> => {
     const rows = await db.query<{ shard: number; epoch: string; server: string }>(text, shards);
     server.observe(rows[0]?.server);
-    if (text === sql.claim) for (const row of rows) server.onClaimed(row.shard, row.server);
+    if (text === sql.claim) {
+      await db.checkSequence?.();
+      for (const row of rows) server.onClaimed(row.shard, row.server);
+    }
     const byShard = new Map(rows.map(({ shard, epoch }) => [shard, Number(epoch)]));
     return shards.map((shard) => byShard.get(shard) as number);
   };
@@ -174,8 +181,8 @@ function recordStore(db: Database): OpenEntityStore {
     loadStarts: (ids, length) => valuesOf(read, sql.loadStarts, ids, length),
     save: (changes) => save(db, sql.save, changes),
     async due(shards, until, limit) {
-      const rows = await read<{ type: Buffer; key: Buffer; due_at: number }>(sql.due, shards, until, limit);
-      return rows.map((row) => ({ type: textOf(row.type), key: textOf(row.key), dueAt: row.due_at }));
+      const rows = await read<{ type: Buffer; key: Buffer; due: Buffer }>(sql.due, shards, until, limit);
+      return rows.map((row) => ({ type: textOf(row.type), key: textOf(row.key), dueAt: row.due.readDoubleBE() }));
     },
     async keys(type, after, limit) {
       // A zero byte makes the smallest key that sorts after `after`.

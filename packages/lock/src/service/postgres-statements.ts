@@ -71,7 +71,7 @@ export function statements(prefix: string): Statements {
     counter: `SELECT format, token FROM ${counter}`,
     apply: `SELECT outcome, amount::bigint, ${DURABLY} FROM ${prefix}_apply($1, $2, $3, $4, $5, $6)`,
     // The first live claim of each key. It has no token until a command has removed the expired claims before it.
-    holders: `SELECT first.key, id, token, details, ${NOW} - acquired_at AS age, expires_at - ${NOW} AS remaining
+    holders: `SELECT first.key, id, token, details, (${NOW} - acquired_at)::bigint AS age, (expires_at - ${NOW})::bigint AS remaining
       FROM unnest($1::text[]) AS wanted (key), LATERAL (
         SELECT * FROM ${claims} WHERE key = wanted.key AND expires_at >= ${NOW} ORDER BY position LIMIT 1) AS first`,
   };

@@ -38,7 +38,7 @@ const MISMATCHES: readonly (readonly [RegExp, string])[] = [
 
 type Write = Exclude<LockCommand, { kind: 'info' }>;
 type Outcome = { readonly outcome: 'granted' | 'busy' | 'released' | 'absent'; readonly amount: string };
-type FirstClaim = { id: string; token: string | null; details: Buffer; age: number; remaining: number };
+type FirstClaim = { id: string; token: string | null; details: Buffer; age: string; remaining: string };
 
 /** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
 export async function openPostgres(settings: ExternalSettings): Promise<ExternalBackend> {
@@ -160,7 +160,7 @@ class PostgresServer implements LockServer {
   async #info(key: string): Promise<LockResult> {
     const claim = (await this.#firstClaims([key])).get(escapeKey(key));
     if (claim === undefined || claim.token === null) return { kind: 'absent' };
-    const [age, remaining] = [Math.round(claim.age), Math.round(claim.remaining)];
+    const [age, remaining] = [Number(claim.age), Number(claim.remaining)];
     return { kind: 'holder', token: Number(claim.token), details: claim.details.toString(), age, remaining };
   }
 

@@ -109,7 +109,10 @@ class PostgresConnection implements actors.BrokerConnection {
 
   /** A stream is one row, which has its last entry. */
   stream({ name, timeout }: actors.BrokerStreamOptions): actors.BrokerStream {
-    const last = async () => (await this.query<{ position: number; data: Buffer }>(timeout, READ_LAST, name))[0];
+    const last: actors.BrokerStream['last'] = async () => {
+      const [row] = await this.query<{ position: string; data: Buffer }>(timeout, READ_LAST, name);
+      return row && { position: Number(row.position), data: row.data };
+    };
     return {
       last,
       append: async (position, data) => {

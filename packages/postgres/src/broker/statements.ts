@@ -63,6 +63,6 @@ export const COUNT_LISTENERS = `SELECT count(*)::integer FROM pg_locks
   WHERE locktype = 'advisory' AND ((classid::bigint << 32) | objid::bigint) = $1 AND pid <> pg_backend_pid()
     AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
 
-export const READ_LAST: string = `SELECT position::float8, data FROM ${VIEWS_TABLE} WHERE name = $1`;
+export const READ_LAST: string = `SELECT position, data FROM ${VIEWS_TABLE} WHERE name = $1`;
 export const APPEND_FIRST: string = `INSERT INTO ${VIEWS_TABLE} VALUES ($1, 1, $2) ON CONFLICT DO NOTHING RETURNING 1`;
 export const APPEND_NEXT: string = `UPDATE ${VIEWS_TABLE} SET position = position + 1, data = $2 WHERE name = $1 AND position = $3 RETURNING 1`;

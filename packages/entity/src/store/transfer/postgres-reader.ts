@@ -156,10 +156,10 @@ export class PostgresReader implements StoreReader {
   async *rows(): RowPages {
     const { table } = this;
     yield (await this.epochs()).map((epoch, shard) => [epochKey(shard), withFloat(epoch)]);
-    const columns = 'type, key, shard, due_at';
+    const columns = 'type, key, shard, float8send(due_at) AS due';
     const records = { table: `"${table}"`, value: 'record', columns, rest: 'ORDER BY type, key' };
-    for await (const page of this.scan<Keyed & { shard: number; due_at: number | null }>(records))
-      yield* inPages(page.flatMap((row) => recordRows(idIn(row), row.shard, row.value, row.due_at ?? undefined)));
+    for await (const page of this.scan<Keyed & { shard: number; due: Buffer | null }>(records))
+      yield* inPages(page.flatMap((row) => recordRows(idIn(row), row.shard, row.value, row.due?.readDoubleBE())));
     for await (const page of this.staged(''))
       yield* inPages(page.flatMap(([key, message]) => recordRows({ type: STAGED, key }, 0, message, undefined)));
     if (this.has.items) yield* this.collectionRows();
