@@ -350,6 +350,7 @@ export class Contents {
   onSaved(): void {
     this.collection?.onSaved();
     this.attached?.onSaved();
+    if (this.outbox?.isStaging) this.activation.save();
     this.requests?.archiveOldest();
     if (this.eventLog?.onSaved()) for (const stream of this.activation.live?.streams ?? []) stream.onSaved();
   }

@@ -12,7 +12,7 @@ import { Outgoing } from './outgoing.ts';
 
 type Row = readonly [to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined];
 
-/** A handler with more bytes of tells stages none, because they would not fit in one save. */
+/** The most bytes of staged rows in one save. The tells of a handler that has more are stored, and then staged in parts. */
 export const STAGED_BYTES_MAX: Threshold = threshold('entity.attached-tells.stagedBytesMax', 2 ** 22, [256, 1_024]);
 
 export class AttachedTells {

@@ -6,7 +6,8 @@
  * A record with an outbox is due at `retryAt`. The reminder clock then wakes the entity, which resends. The same
  * mechanism resumes an outbox after a restart.
  *
- * New work for a queue or a run in the same PostgreSQL store is not sent. The save adds it to the staging table.
+ * New work for a queue or a run in the same PostgreSQL store is not sent. The save adds it to the staging table. Work
+ * that does not fit in one save enters the outbox, from which the next saves move it. Handlers and replies wait for that.
  */
 
 import { actorError } from '@troupe/actors';
@@ -20,7 +21,7 @@ import { splitId } from '../routing/placement.ts';
 import type { Delivery } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { Progress } from '../waiting.ts';
-import { AttachedTells } from './attached-tells.ts';
+import { AttachedTells, STAGED_BYTES_MAX } from './attached-tells.ts';
 import { HeldReplies } from './held-replies.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
@@ -55,6 +56,8 @@ export class Outbox {
   private attachedTells: AttachedTells | undefined = undefined;
   private readonly inFlight = { messages: 0, bytes: 0 };
   private backlog: Fifo<Outgoing> | undefined = undefined;
+  /** The messages whose status is `staging`, oldest first. */
+  private unstaged: Outgoing[] = [];
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
@@ -80,9 +83,14 @@ export class Outbox {
     return this.tails.size === 0;
   }
 
+  /** Whether further saves must add rows to the staging table. */
+  get isStaging(): boolean {
+    return this.unstaged.length > 0;
+  }
+
   /** Whether handlers should wait, so that a fast sender does not fill the outbox. */
   get isCongested(): boolean {
-    if (this.staged !== undefined && this.staged.bytes >= BACKPRESSURE.bytes.value) return true;
+    if (this.isStaging || (this.staged?.bytes ?? 0) >= BACKPRESSURE.bytes.value) return true;
     return (
       this.bytes >= BACKPRESSURE.bytes.value &&
       this.activation.kernel.timers.now() - this.progressAt < BACKPRESSURE.stall
@@ -120,11 +128,27 @@ export class Outbox {
     }
     if (this.isEmpty) this.progressAt = kernel.timers.now();
     message.sequence = [epoch, surroundings.nextSerial()];
+    if (!message.isRenumbered && (this.stages(message.to) || this.tails.get(message.to)?.status === 'staging')) {
+      message.status = 'staging';
+      this.unstaged.push(message);
+    }
     this.append(message);
   }
 
+  /** Moves as many messages to `staged` as fit in the save that is about to begin. */
+  stageNext(): void {
+    let count = 0;
+    for (const message of this.unstaged) {
+      if (count > 0 && (this.staged?.bytes ?? 0) >= STAGED_BYTES_MAX.value) break;
+      this.remove(message);
+      (this.staged ??= new StagedTells()).add(this.activation, message.to, message);
+      count++;
+    }
+    this.unstaged = this.unstaged.slice(count);
+  }
+
   send(message: Outgoing): void {
-    if (message.status === 'removed') return;
+    if (message.status === 'removed' || message.status === 'staging') return;
     message.isRepeated = message.status === 'waiting';
     message.status = 'in-flight';
     if (!message.isRepeated && this.mayBeOvertaken(message))

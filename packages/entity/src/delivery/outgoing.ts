@@ -17,7 +17,8 @@ export class Outgoing {
   readonly context: MessageContext | undefined;
   readonly size: number;
   sequence: Sequence = UNNUMBERED;
-  status: 'unsaved' | 'in-flight' | 'waiting' | 'removed' = 'unsaved';
+  /** A message that is `staging` is never sent. A later save moves it to the staging table. */
+  status: 'unsaved' | 'staging' | 'in-flight' | 'waiting' | 'removed' = 'unsaved';
   /** Whether it may have been sent before. */
   isRepeated = false;
   /** Whether its receiver has found an earlier sequence of it stale. */

@@ -228,8 +228,9 @@ export class Saver {
           activation.log.warn({ err }, 'an entity could not send a message');
         }
       }
-      const replies = work.reply && activation.contents.outbox?.replies;
-      if (replies?.isHolding) replies.add(work.answer.bind(work, answer));
+      const outbox = work.reply && activation.contents.outbox;
+      if (outbox?.isStaging) activation.output(work, answer);
+      else if (outbox?.replies?.isHolding) outbox.replies.add(work.answer.bind(work, answer));
       else work.answer(answer);
     }
     this.progress.notify();
@@ -238,7 +239,9 @@ export class Saver {
 
 /** Returns an entity's next change, with the staged rows that it adds and deletes. */
 function takeChange({ contents }: Activation): EntityChange {
-  const [change, { inbox, outbox }] = [contents.takeChange(), contents];
+  const { inbox, outbox } = contents;
+  if (outbox?.isStaging) outbox.stageNext();
+  const change = contents.takeChange();
   if ((inbox?.staged ?? inbox?.taken ?? outbox?.staged) === undefined) return change;
   const [staged, taken] = [[inbox, outbox].flatMap((each) => each?.staged?.rows ?? []), inbox?.taken ?? []];
   if (inbox !== undefined) inbox.staged = inbox.taken = undefined;
