@@ -105,6 +105,12 @@ export class CallContext implements EntityContext {
     return this.#items?.changes.values().reduce((sum, value) => sum + (value === undefined ? -1 : 1), 0) ?? 0;
   }
 
+  /** Whether the handler has changed items, events or reminders, or started background work. */
+  get hasChanges(): boolean {
+    const hasReminders = this.pendingReminders !== this.#activation.contents.reminders;
+    return hasReminders || this.hasEvents || this.hasStartedWork || (this.#items?.changes.size ?? 0) > 0;
+  }
+
   get hasEvents(): boolean {
     return this.#events !== undefined;
   }

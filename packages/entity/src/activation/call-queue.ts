@@ -8,7 +8,7 @@ import { digestOf } from '../data/payload-digest.ts';
 import { Inbox } from '../delivery/inbox.ts';
 import type { Refund } from '../delivery/parties.ts';
 import { Fifo, job, type Step, type Work } from '../delivery/work.ts';
-import type { Command } from '../routing/protocol.ts';
+import { type Command, Outcome } from '../routing/protocol.ts';
 import type { Activation } from './activation.ts';
 import type { CallContext } from './call-context.ts';
 import { earlierAnswer } from './deduplication.ts';
@@ -168,6 +168,8 @@ export class CallQueue {
     if (command === undefined) return (this.wakeUps ??= new WakeUps(activation)).wake(work);
     if (command.op === 'probe') return activation.surroundings.deadlocks.onProbe(activation, work, command.path);
     if (command.op === 'migrate') return activation.contents.saveVersion(work);
+    const revoked = activation.live?.erasedError(work.origin);
+    if (revoked !== undefined) return activation.output(work, [Outcome.Error, revoked]);
     const inbox = (activation.contents.inbox ??= new Inbox(activation));
     if (command.op === 'deliver' || command.op === 'send') inbox.receive(work, command);
     else inbox.manage(work, command);

@@ -127,7 +127,7 @@ export class Contents {
     return hasLog || extras?.attachments || this.migration ? this.loadParts(extras ?? {}, hasLog) : undefined;
   }
 
-  /** Whether a call to a blank entity runs no handler, because it is a wake-up or a repeat. */
+  /** Whether a call to a blank entity runs no handler, because it is a repeat, or Troupe's own work. */
   needsNoHandler({ kind, payload, requestId, origin }: Work): boolean {
     const { requests, inbox, activation } = this;
     const isRepeat = (handler: string, digest: () => number | undefined): boolean => {
@@ -138,7 +138,8 @@ export class Contents {
     if (kind !== null) return isRepeat(kind, () => digestOf(payload));
     const command = payload as Command | undefined;
     if (command?.op === 'deliver') return inbox?.marks?.check(senderOf(command), command) !== undefined;
-    if (command?.op !== 'send') return command === undefined || command.op === 'migrate' || command.op === 'list';
+    // A blank entity has no set-aside message to retry.
+    if (command?.op !== 'send') return command?.op !== 'take' || command.ids.length === 0;
     return isRepeat(command.kind, () => digestOfEncoded(command.payload, activation.surroundings.refs));
   }
 

@@ -1,10 +1,12 @@
 /** The parts of an active entity that are not stored: its streams, background work and resources. */
 
-import { optionInvalid, type Resource } from '@troupe/actors';
+import { actorError, optionInvalid, type Resource } from '@troupe/actors';
 import { checkResource, ResourceSet, Shutdown } from '@troupe/actors/host';
+import { compareSequences, type Sequence } from '../data/record.ts';
 import type { PassivationReason } from '../definition/define-entity.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
-import { moved } from '../errors.ts';
+import { moved, nameOf } from '../errors.ts';
+import type { Origin } from '../routing/protocol.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
 import { reportChange } from './working-state.ts';
@@ -28,6 +30,8 @@ export class LiveParts {
   private readonly unfinished = new Set<OutputGate>();
   /** The background work that outlives the activation. The resources close after it. */
   private readonly detached = new Set<OutputGate>();
+  /** The last erase, and the background work that asked for it. */
+  private erase: { readonly at: Sequence; readonly by: Sequence | undefined } | undefined = undefined;
   private resources: ResourceSet | undefined = undefined;
 
   constructor(activation: Activation) {
@@ -46,6 +50,7 @@ export class LiveParts {
   addTask(name: string, work: (ctx: CallContext) => unknown, starter: CallContext): () => void {
     const { activation } = this;
     const gate = new OutputGate(activation, false);
+    if (activation.namespace === 'entity') gate.task = this.now();
     const context = activation.kernel.current.interceptor && starter.messageContext;
     this.cancelTask(name);
     this.tasks.set(name, gate);
@@ -65,6 +70,25 @@ export class LiveParts {
     const { current } = activation.kernel;
     const traced = (): unknown => (context && current.interceptor ? current.interceptor.resume(context, run) : run());
     return () => void current.as(undefined, () => gate.run(traced));
+  }
+
+  /** @param origin That of the erasing call. Work that erases its own entity may start it again. */
+  onErased(origin: Origin | undefined): void {
+    this.erase = { at: this.now(), by: this.erasedError(origin) === undefined ? origin?.task : undefined };
+  }
+
+  /** Returns an error if a call comes from background work that began before an erase, and could bring the data back. */
+  erasedError(origin: Origin | undefined): Error | undefined {
+    const [task, erase] = [origin?.task, this.erase];
+    if (task === undefined || erase === undefined || compareSequences(task, erase.at) > 0) return undefined;
+    if (erase.by !== undefined && compareSequences(task, erase.by) === 0) return undefined;
+    const { type, key } = this.activation;
+    const message = `This background work cannot change ${nameOf(type.name, key)}, which was erased after the work began.`;
+    return actorError('TROUPE_REVOKED', message, { type: type.name, key });
+  }
+
+  private now(): Sequence {
+    return [this.activation.epoch, this.activation.surroundings.nextSerial()];
   }
 
   /** @throws TROUPE_OPTION_INVALID */

@@ -1,6 +1,7 @@
 import type { EntitySource } from '@troupe/actors';
 import { actorLogger, type BareKernel } from '@troupe/actors/host';
 import { Caller } from '@troupe/service-kit/internal';
+import { escapeId } from '../data/record.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
 import type { Sender } from '../delivery/parties.ts';
 
@@ -23,6 +24,11 @@ export class Revocable {
   /** Whether one of the code's calls has waited for an absent host. */
   get hasWaitedForHost(): boolean {
     return this.gate.hasWaitedForHost;
+  }
+
+  /** Makes entities keep the code's request ids that contain `uniqueId`, for as long as this queue has the job. */
+  identifyJob(uniqueId: string, queueType: string, lane: string, id: number): void {
+    this.gate.job = { uniqueId, id: [escapeId(`${queueType}/`), String(id), lane, 'job'] };
   }
 
   /** Calls `code`. Everything that it starts belongs to it, also after an `await`. */

@@ -49,9 +49,11 @@ export class Transaction implements Invocation {
     const storedReply = work.requestId === undefined ? undefined : encodeReply(reply ?? value);
     contents.mustHaveRoomForTells(gate);
     if (activation.surroundings.fullMembers.length > 0) mustNotGrow(activation, work, step, ctx);
+    if (work.origin?.task !== undefined && !ctx.isErased) this.mustNotUndoErase();
     if (ctx.isErased) contents.erase(contents.initialState());
     else contents.update(activation.state.encode(), ctx.pendingReminders);
     // Nothing can fail from here on.
+    if (ctx.isErased) activation.live?.onErased(work.origin);
     ctx.commit();
     contents.classify(state);
     rememberCall(activation, work, step, storedReply, ctx.isErased);
@@ -69,6 +71,16 @@ export class Transaction implements Invocation {
     if (hasFailed && ctx.hasUsedItems) activation.contents.suspectStore();
     activation.calls.onHandled();
     return this.step.finish?.(answer, hasFailed && this.isBlameless(answer[1])) ?? answer;
+  }
+
+  /** @throws TROUPE_REVOKED if the call stores anything, and comes from background work that an erase has ended */
+  private mustNotUndoErase(): void {
+    const { work, ctx } = this;
+    const { live, state, contents } = this.gate.activation;
+    const error = live?.erasedError(work.origin);
+    if (error === undefined) return;
+    if (ctx.hasChanges || work.requestId !== undefined || Buffer.compare(state.encode(), contents.state) !== 0)
+      throw error;
   }
 
   private isBlameless(error: unknown): boolean {

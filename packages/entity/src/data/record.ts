@@ -39,8 +39,11 @@ export type Request = readonly [
   step?: StepId,
 ];
 
-/** The workflow step that made a call. `entity` is the `type/key` of its run, and `run` distinguishes runs with that key. */
-export type StepId = readonly [entity: string, run: string, name: string, kind: 'step' | 'compensation'];
+/**
+ * The workflow step that made a call. `entity` is the `type/key` of its run, and `run` distinguishes runs with that key.
+ * A job has the entity of its queue, its id and the name of its subscription.
+ */
+export type StepId = readonly [entity: string, run: string, name: string, kind: 'step' | 'compensation' | 'job'];
 
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
 export type Sequence = readonly [epoch: number, serial: number];

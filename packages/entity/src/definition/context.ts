@@ -96,7 +96,8 @@ export interface EntityContext<S = unknown, E = unknown> extends BackgroundConte
   hasBackground(name: string): boolean;
   /**
    * Deletes the entity's state, items, events and reminders when the handler returns, and cancels its background
-   * work. Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
+   * work, which can no longer change the entity.
+   * Its next message starts from `init`. Its tells are still delivered, and repeated calls are still recognized.
    * The rest of the handler cannot store anything: `items.put` and `append` throw, and other changes are discarded with a warning.
    *
    * @throws TROUPE_ENTITY_READ_ONLY

@@ -5,11 +5,12 @@ import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid, type Streams, 
 import { type BareKernel, EntityAddress, type EntityInterface } from '@troupe/actors/host';
 import { Caller, isCompensationKey } from '@troupe/service-kit/internal';
 import { encodeValue } from '../data/values.ts';
+import { identifyJob } from '../delivery/job-calls.ts';
 import { guessedTell } from '../delivery/legacy/guessed-tells.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import { callerGate, callerOf, ownerGate } from '../delivery/output-gate.ts';
 import { AFTER, originAfter, type Predecessor } from '../delivery/request-order.ts';
-import { requestOf, tellUnsaved } from '../delivery/tells.ts';
+import { requestOf, tellUnsaved, withTask } from '../delivery/tells.ts';
 import type { DurableSend } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { StreamReader } from '../routing/stream-reader.ts';
@@ -25,7 +26,8 @@ export interface EntityAskOptions {
   /**
    * Makes the call safe to repeat. An entity saves the id and the reply, and answers a repeated call to the same handler
    * without running it. It keeps each id for ten minutes, and its last 64 ids without a time limit.
-   * The id of a workflow's step stays for as long as that step can run again.
+   * The id of a workflow's step stays for as long as that step can run again. So does an id that a job's handler
+   * passes, if it contains the job's `uniqueId`.
    * With another payload, the call rejects with TROUPE_ENTITY_REQUEST_ID_CONFLICT.
    * Beyond 256 KiB of replies, repeating an older call rejects with TROUPE_ENTITY_REPLY_DISCARDED.
    */
@@ -215,10 +217,11 @@ function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
   return `${requestId.slice(0, 32).toWellFormed()}#${hash('sha256', requestId, 'base64url')}`;
 }
 
-/** Adds what the entity must know about a request id: its step, the call that it follows, or that it is a compensation's. */
+/** Adds what the entity must know about a request id: its step or job, the call that it follows, or that it is a compensation's. */
 function withOrigin({ kernel, owner }: EntityAddress, options: EntityAskOptions | undefined, plain: Request): Request {
   if (options?.requestId === undefined) return plain;
-  const request = callerGate(options.signal, owner)?.step?.identify(plain) ?? plain;
+  const { step, job } = callerGate(options.signal, owner) ?? {};
+  const request = step?.identify(plain) ?? (job ? identifyJob(kernel, job, options.requestId, plain) : plain);
   const after = (options as { readonly [AFTER]?: Predecessor })[AFTER];
   if (after !== undefined) return { ...request, origin: originAfter(request.origin, after) };
   if (!isCompensationKey(kernel, options.requestId)) return request;
@@ -237,7 +240,7 @@ async function ask(
   const request = withOrigin(
     target,
     options,
-    requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain),
+    withTask(gate, requestOf(target, kind, payload, timeout, requestIdOf(options), waiter?.chain)),
   );
   request.caller = gate;
   const router = routerFor(target.kernel, request.type);
@@ -265,7 +268,7 @@ async function send(target: EntityAddress, kind: string, value: unknown, options
   const request = { type: definition.name, key, kind: null, payload, requestId: requestIdOf(options), timeout, caller };
   const router = routerFor(kernel, request.type);
   router.mustHaveRoom(request);
-  await router.call(withOrigin(target, options, request), options?.signal);
+  await router.call(withOrigin(target, options, withTask(caller, request)), options?.signal);
 }
 
 function stream(

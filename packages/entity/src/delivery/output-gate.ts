@@ -1,8 +1,10 @@
 /** Holds back the sends of an entity's handler until its changes are saved, and blocks them once it has been abandoned. */
 
 import { Caller } from '@troupe/service-kit/internal';
+import type { Sequence } from '../data/record.ts';
 import { entityError, nameOf } from '../errors.ts';
 import type { EntityId } from '../store/entity-store.ts';
+import type { RunningJob } from './job-calls.ts';
 import { ambientGate, isWorkingActor } from './legacy/actor-calls.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
@@ -33,6 +35,10 @@ export class OutputGate<Owner extends Sender = Sender> extends Caller {
   isMessage = false;
   /** Set if the code is the step of a workflow. */
   step: StepCalls | undefined = undefined;
+  /** Set once the handler of a job has read its `uniqueId`. */
+  job: RunningJob | undefined = undefined;
+  /** When the code began, if it is background work of one of the application's entities. */
+  task: Sequence | undefined = undefined;
   private readonly callers: readonly string[] | undefined;
   private name: string | undefined = undefined;
   private hasWarned = false;

@@ -5,7 +5,8 @@
  * archive. An id leaves the record only when its page of the archive is durable.
  *
  * Interrupted work is repeated after a restart, so no id expires in the first ten minutes in which a node serves the
- * shard. The id of a workflow's step is renewed until its run confirms that the step cannot run again.
+ * shard. The id of a workflow's step is renewed until its run confirms that the step cannot run again, and that
+ * of a job until its queue does.
  *
  * An erase frees the ids for new calls. Only a call that also has the same payload is then a retry. Under
  * `erasesReplies`, it also discards their replies.
@@ -18,6 +19,7 @@ import type { Extras, Request, StepId } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { isEnforced } from '../safeguards.ts';
+import { findUnfinished, isOfJob } from './job-calls.ts';
 import { RECOVERY_DELAY } from './outbox.ts';
 import type { Sender } from './parties.ts';
 import { afterErase, DISCARDED, keyOf, REPLY_BYTES_MAX, RETENTION, RequestArchive } from './request-archive.ts';
@@ -39,6 +41,9 @@ const WITHOUT_ATTACHMENTS = 8_192;
 const IF_UNDECLARED = 1_472;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
+
+/** The expired ids of jobs wait until there are this many, so that a queue gets few calls. */
+const JOBS_PER_CHECK = 32;
 
 const stepOf = (request: Request): StepId | undefined => request[6];
 
@@ -82,9 +87,16 @@ export class Requests {
     return Math.max(this.archive.expiresAt, this.keptUntil, this.isChecking ? now + RECOVERY_DELAY : 0);
   }
 
-  /** Resolves with whether a step can still repeat a call. */
+  /** Resolves with whether a step or a job can still repeat a call. */
   async hasRepeatable(): Promise<boolean> {
-    return (await findRepeatable(this.activation.kernel, [...this.recent.values()], stepOf)).size > 0;
+    return (await this.repeatableAmong([...this.recent.values()])).size > 0;
+  }
+
+  private async repeatableAmong(rows: readonly Request[]): Promise<Set<Request>> {
+    const { kernel } = this.activation;
+    const { jobs = [], others = [] } = Object.groupBy(rows, (row) => (isOfJob(row) ? 'jobs' : 'others'));
+    const [ofSteps, ofJobs] = await Promise.all([findRepeatable(kernel, others, stepOf), findUnfinished(kernel, jobs)]);
+    return new Set([...ofSteps, ...ofJobs]);
   }
 
   /** Whether the compensation of a step has called this entity. */
@@ -161,14 +173,15 @@ export class Requests {
     }
     if (this.isChecking || this.isArchiving || this.activation.isClosed) return;
     const page = this.archive?.overdue(now);
-    if (page !== undefined || ofSteps.length > 0) void this.renew(page?.rows ?? ofSteps, page?.release);
+    const isDue = ofSteps.length >= JOBS_PER_CHECK || !ofSteps.every(isOfJob);
+    if (page !== undefined || isDue) void this.renew(page?.rows ?? ofSteps, page?.release);
   }
 
   /** Keeps the expired ids whose steps can run again, as the oldest of the record, and forgets the others. */
   private async renew(expired: readonly Request[], releasePage: (() => void) | undefined): Promise<void> {
     const { activation } = this;
     this.isChecking = true;
-    const repeatable = await findRepeatable(activation.kernel, expired, stepOf);
+    const repeatable = await this.repeatableAmong(expired);
     this.isChecking = false;
     if (activation.isClosed) return;
     const renewed: [string, Request][] = [];

@@ -9,7 +9,7 @@ import { namespaceOf } from '../namespaces.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 import { isEnforced } from '../safeguards.ts';
 import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
-import type { OutputGate } from './output-gate.ts';
+import { callerGate, type OutputGate } from './output-gate.ts';
 
 /** Beyond this size, the tells of one handler go to an attachment if the store allows it. */
 const INLINE_BYTES_MAX = threshold('entity.tells.inlineBytesMax', HANDLER_MESSAGE_BYTES_MAX, [1, 1, 128]);
@@ -73,7 +73,7 @@ function tooManyTells({ activation: { type, key } }: OutputGate): Error {
 export function tellUnsaved(gate: OutputGate | undefined, target: EntityAddress, kind: string, payload: unknown): void {
   const { kernel, definition, key } = target;
   // A tell has no deadline, because its entity may be making progress with earlier ones.
-  const request = requestOf(target, kind, payload, Number.POSITIVE_INFINITY);
+  const request = withTask(gate ?? callerGate(undefined, target.owner), requestOf(target, kind, payload, Infinity));
   const router = routerFor(kernel, request.type);
   const deliver = (): void =>
     void router
@@ -84,6 +84,13 @@ export function tellUnsaved(gate: OutputGate | undefined, target: EntityAddress,
   if (gate?.isHolding || gate?.isAbandoned) return gate.send(deliver);
   router.mustHaveRoom(request);
   deliver();
+}
+
+/** Marks a call from background work to its own entity, so that the entity can reject it after an erase. */
+export function withTask(gate: OutputGate | undefined, request: Request): Request {
+  if (gate?.task === undefined || !gate.isRunning || gate.activation.id !== `${request.type}/${request.key}`)
+    return request;
+  return { ...request, origin: { chain: undefined, context: undefined, ...request.origin, task: gate.task } };
 }
 
 export function requestOf(

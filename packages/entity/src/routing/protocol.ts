@@ -35,8 +35,10 @@ export interface Origin {
   readonly context: MessageContext | undefined;
   /** Set if the request id is the key of a compensation. Release 0.2 ignores it. */
   readonly isCompensation?: true;
-  /** Set if a workflow's step makes a call that has a request id. */
+  /** Set if a workflow's step or a job makes a call that has a request id. */
   readonly step?: StepId;
+  /** When the caller began, if it is background work of the receiver. Release 0.5 ignores it. */
+  readonly task?: Sequence;
 }
 
 /** A message from `ref.send`. */
@@ -109,6 +111,7 @@ export function isCall([, type, key, kind, payload, requestId, origin]: Call): b
     key.length <= KEY_LENGTH_MAX &&
     (kind === null ? payload === undefined || isCommand(payload as Command) : typeof kind === 'string') &&
     (requestId === undefined || typeof requestId === 'string') &&
+    (origin?.task === undefined || isSequence(origin.task)) &&
     (origin?.step === undefined || (areStrings(origin.step) && origin.step.length === 4)) &&
     (origin === undefined || (isContext(origin?.context) && (origin?.chain === undefined || areStrings(origin.chain))))
   );

@@ -332,7 +332,7 @@ export class RunningConsumer<T> implements Consumer {
     if (this.running.size === 1) this.node.updateAllowance();
     try {
       const payload = decodeOn(kernel, 'queue', entry.payload as Uint8Array) as T;
-      const run = (): unknown => code.run(this.handler, new Delivery(code, source.name, entry, payload));
+      const run = (): unknown => code.run(this.handler, new Delivery(code, source, entry, payload));
       await (handling === undefined ? run() : handling.run(run));
     } catch (error) {
       return fail(error);

@@ -25,11 +25,18 @@ export interface Message<T> {
 export interface DeliveredMessage<T> extends Message<T> {
   /**
    * A UUID for use as an idempotency key or a `requestId`. It is the same in every delivery of this message, and differs
-   * between queues, subscriptions and stores. A restored backup does not issue it again.
+   * between queues, subscriptions and stores. A restored backup does not issue it again. An entity keeps a `requestId`
+   * that contains it until the message is completed or deleted, if this handler makes the call.
    */
   readonly uniqueId: string;
   /** Returns the ref of an entity. Its calls belong to this handler, even in a callback of a limiter that handlers share. */
   readonly entity: <R>(definition: EntitySource<R>, key: string) => R;
+}
+
+interface Source {
+  readonly name: string;
+  readonly lane: string;
+  readonly entity: { readonly name: string };
 }
 
 /** A class, so that the signal and the unique id are created only for a handler that reads them. */
@@ -40,10 +47,10 @@ export class Delivery<T> implements DeliveredMessage<T> {
   readonly attempt: number;
   readonly enqueuedAt: number;
   readonly #code: Revocable;
-  readonly #source: string;
+  readonly #source: Source;
   readonly #entry: Entry;
 
-  constructor(code: Revocable, source: string, entry: Entry, payload: T) {
+  constructor(code: Revocable, source: Source, entry: Entry, payload: T) {
     this.#code = code;
     this.#source = source;
     this.#entry = entry;
@@ -55,7 +62,10 @@ export class Delivery<T> implements DeliveredMessage<T> {
   }
 
   get uniqueId(): string {
-    return uniqueIdOf(this.#source, this.#entry);
+    const { name, entity, lane } = this.#source;
+    const uniqueId = uniqueIdOf(name, this.#entry);
+    this.#code.identifyJob(uniqueId, entity.name, lane, this.id);
+    return uniqueId;
   }
 
   get entity(): DeliveredMessage<T>['entity'] {

@@ -36,6 +36,7 @@ import {
   listWithPayloads,
   oldestAge,
   stampLocators,
+  unfinished,
 } from '../lanes/lookup.ts';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
 import { hasMovedIntake, mustNotOvertake, takeIntake, takeMovedIntake } from './intake.ts';
@@ -75,6 +76,8 @@ type Resolution = { readonly lane: string; readonly id: number; readonly isReque
 type Listing = { readonly lane: string; readonly states: readonly MessageState[]; readonly cursor: Cursor | undefined };
 /** The target is an id or a deduplication id. */
 type Lookup = { readonly lane: string; readonly target: number | string; readonly cancels: boolean };
+/** The jobs whose request ids an entity would like to forget. */
+type Jobs = { readonly lane: string; readonly ids: readonly number[] };
 type Pause = { readonly lane: string; readonly isPaused: boolean };
 type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>;
 
@@ -188,6 +191,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
       messages: (state, { lane, states, cursor }: Listing, ctx) =>
         listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value, ctx),
       lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup, ctx)),
+      unfinished: moving((state, { lane, ids }: Jobs, ctx) => unfinished(laneOf(state, lane, ctx), ids, ctx)),
       purge: moving((state, request: Purge, ctx) =>
         purge(laneOf(state, request.lane, ctx), newestId(state), request, ctx),
       ),

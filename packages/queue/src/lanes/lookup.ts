@@ -8,6 +8,7 @@
 import type { EntityContext } from '@troupe/entity';
 import { threshold } from '@troupe/protocol/internal';
 import {
+  depthOf,
   type Entry,
   KEYS,
   type LaneState,
@@ -142,15 +143,29 @@ export async function find(lane: Lane, target: number | string, ctx: EntityConte
     const known = await ctx.items.get<RememberedId>(KEYS.id(target));
     return known && lane.now < known[2] ? await find(lane, known[0], ctx) : undefined;
   }
-  const located = await ctx.items.get<string>(KEYS.locator(lane.name, target));
-  const key = located ?? KEYS.dead(lane.name, target);
+  return (await findInactive(lane, target, ctx)) ?? (await activeOf(lane)).find(({ entry }) => entry.id === target);
+}
+
+/** Returns the ids of the messages that can still be delivered, including dead letters. Without locators, it returns all. */
+export async function unfinished(lane: Lane, ids: readonly number[], ctx: EntityContext): Promise<readonly number[]> {
+  if (depthOf(lane.state) + lane.state.dead === 0) return [];
+  if (!(await buildLocators(lane, ctx))) return ids;
+  const active = new Set((await activeOf(lane)).map(({ entry }) => entry.id));
+  const inactive = await Promise.all(ids.map((id) => findInactive(lane, id, ctx)));
+  return ids.filter((id, index) => active.has(id) || inactive[index] !== undefined);
+}
+
+async function findInactive(lane: Lane, id: number, ctx: EntityContext): Promise<Found | undefined> {
+  const key = (await ctx.items.get<string>(KEYS.locator(lane.name, id))) ?? KEYS.dead(lane.name, id);
   const entry = await ctx.items.get<Entry>(key);
-  if (entry?.id === target) return foundAt(lane, key, stateAt(rangesOf(lane), key) as MessageState, entry);
+  return entry?.id === id ? foundAt(lane, key, stateAt(rangesOf(lane), key) as MessageState, entry) : undefined;
+}
+
+async function activeOf(lane: Lane): Promise<Found[]> {
   const positions = [...lane.state.leases.values()].flatMap((lease) => lease.positions);
   const keys = positions.map((position) => KEYS.ready(lane.name, position));
   const active = await Promise.all(keys.map((each) => lane.items.get<Entry>(each)));
-  const index = active.findIndex((each) => each?.id === target);
-  return index < 0 ? undefined : { key: keys[index] as string, entry: active[index] as Entry, state: 'active' };
+  return active.flatMap((entry, index) => (entry ? [{ key: keys[index] as string, entry, state: 'active' }] : []));
 }
 
 /** Returns for how long the message at the front has been due without a consumer, in milliseconds. */

@@ -41,7 +41,10 @@ export interface EnqueueOptions extends MessageOptions, RequestOptions {}
 
 /** The options of `enqueue` and `publish` within the application's own SQL transaction. */
 export interface TransactionalEnqueueOptions extends MessageOptions {
-  /** A `pg` client with an open transaction on the store's database. The message is enqueued if and when that commits. */
+  /**
+   * A `pg` client with an open transaction on the store's database. The message is enqueued if that commits. The messages
+   * of overlapping transactions have no order, unless each transaction locks the same row before it enqueues.
+   */
   readonly transaction: SqlTransaction;
 }
 

@@ -1,0 +1,38 @@
+/** The request ids that contain the `uniqueId` of a job. An entity keeps such an id for as long as the queue has the job. */
+
+import type { BareKernel } from '@troupe/actors/host';
+import { clusterSupports } from '@troupe/actors/internal';
+import { type Request as Row, type StepId, unescapeId } from '../data/record.ts';
+import { splitId } from '../routing/placement.ts';
+import { type Request, routerFor } from '../routing/router.ts';
+
+/** The jobs of a queue that does not answer within this many milliseconds keep their ids. */
+const CHECK_TIMEOUT = 5_000;
+
+export interface RunningJob {
+  readonly uniqueId: string;
+  readonly id: StepId;
+}
+
+export const isOfJob = (row: Row): boolean => row[6]?.[3] === 'job';
+
+/** Names the job in a call whose request id cannot belong to other work. Release 0.5 cannot check a job. */
+export function identifyJob(kernel: BareKernel, job: RunningJob, requestId: string, request: Request): Request {
+  if (!requestId.includes(job.uniqueId) || !clusterSupports(kernel, '0.6')) return request;
+  return { ...request, origin: { chain: undefined, context: undefined, ...request.origin, step: job.id } };
+}
+
+/** Resolves with the rows whose jobs can be delivered again, with one call for each subscription. Never rejects. */
+export async function findUnfinished(kernel: BareKernel, rows: readonly Row[]): Promise<Row[]> {
+  const idOf = (row: Row): number => Number(row[6]?.[1]);
+  const ask = async (group: readonly Row[]): Promise<readonly Row[]> => {
+    const [entity, , lane] = (group[0] as Row)[6] as StepId;
+    const queue = splitId(unescapeId(entity));
+    const payload = { lane, ids: group.map(idOf) };
+    const request = { ...queue, kind: 'unfinished', payload, requestId: undefined, timeout: CHECK_TIMEOUT };
+    const unfinished = new Set((await routerFor(kernel, queue.type).call(request)).value as number[]);
+    return group.filter((row) => unfinished.has(idOf(row)));
+  };
+  const groups = Map.groupBy(rows, ({ 6: job }) => `${job?.[0]} ${job?.[2]}`);
+  return (await Promise.all(groups.values().map((group) => ask(group).catch(() => group)))).flat();
+}
