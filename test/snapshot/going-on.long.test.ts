@@ -409,25 +409,6 @@ describe('restoring fails cleanly and says why', () => {
     });
   const refused: readonly (readonly [what: string, change: (snapshot: SystemSnapshot) => unknown, error: object])[] = [
     [
-      'for a definition with different handlers',
-      (snapshot) => ({
-        ...snapshot,
-        definitions: snapshot.definitions.map((definition) => ({
-          ...definition,
-          kinds: ['put', 'gone', ...definition.kinds.slice(2)],
-        })),
-      }),
-      { code: 'TROUPE_SNAPSHOT_MISMATCH', data: { lost: ['gone'], added: ['items'] } },
-    ],
-    [
-      'for a handler that has become a stream',
-      (snapshot) => ({
-        ...snapshot,
-        definitions: snapshot.definitions.map((definition) => ({ ...definition, streams: [] })),
-      }),
-      { code: 'TROUPE_SNAPSHOT_MISMATCH', message: expect.stringContaining('[stream] changed to or from a stream') },
-    ],
-    [
       'for a definition that no longer exists',
       (snapshot) => {
         const rename = (key: string): string => key.replace('#Keeper', '#Keper');

@@ -72,7 +72,7 @@ export const ACTOR_ERRORS = {
   TROUPE_SNAPSHOT_INVALID:
     'The value is not a valid snapshot, or has an unsupported version. The message says what is wrong and where.',
   TROUPE_SNAPSHOT_MISMATCH:
-    'The snapshot does not match this system, and nothing was restored. Node names or handlers differ, its time exceeds the maximum clock offset, or the state machine of a core could not be restored. The message names the difference.',
+    'The snapshot does not match this system, and nothing was restored. A node or a handler that it needs is missing, a state could not be migrated, its time exceeds the maximum clock offset, or the state machine of a core could not be restored. The message names the difference.',
   TROUPE_SNAPSHOT_SUSPENDED:
     'The snapshot contains actors that cannot be restored, which data lists with the reasons. An actor was suspended and has no `resume`, had unawaited work in progress, was producing a stream or was stopping; or it runs a core whose machine has no `snapshot`, or whose disk storage the simulator cannot use. Take the snapshot with { whenIdle: true }, await all work in handlers, define `resume` for actors that await, and give machines `snapshot` and `restore`.',
   TROUPE_REFUSED: 'A handler rejected the request by throwing a Refusal. The actor keeps running.',

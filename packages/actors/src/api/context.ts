@@ -7,7 +7,7 @@ import type { Definition } from '../definition/definition-type.ts';
 import { offerKey } from '../lifecycle/registry-keys.ts';
 import { Names } from '../naming/names.ts';
 import { Receptionist } from '../naming/receptionist.ts';
-import { openRouter, type Router, type Routing } from '../naming/router.ts';
+import { openRouter, ownRouter, type Router, type Routing } from '../naming/router.ts';
 import { type Topic, Topics } from '../naming/topics.ts';
 import { unwatchOffers, watchOffers } from '../naming/watches.ts';
 import type { SubscriptionOptions } from '../observers/subscription.ts';
@@ -95,13 +95,7 @@ export class Context extends KernelContext {
    * @param routing How the router chooses an actor for each message.
    */
   router<P>(routees: readonly Ref<P>[] | Definition<never, never, P> | string, routing: Routing): Router<P> {
-    const router = openRouter(this.live.kernel, routees, routing);
-    const { close } = router;
-    const ready = router.ready.bind(router);
-    return Object.assign(router, {
-      close: this.until(() => close),
-      ready: (count?: number) => this.waitWhileWanted(ready(count)),
-    });
+    return ownRouter(this, openRouter(this.live.kernel, routees, routing));
   }
 
   /**

@@ -9,6 +9,7 @@ import { ActorType } from '../definition/actor-type.ts';
 import type { Definition } from '../definition/definition-type.ts';
 import type { Down, Exit, StopReason } from '../lifecycle/reason.ts';
 import type { MailboxOptions } from '../mailbox/mailbox-policy.ts';
+import type { ConsistentHashing } from '../naming/router.ts';
 import type { Interruption } from '../snapshot/interruption.ts';
 import type { SupervisionOptions } from '../supervision/policy.ts';
 import type { Context } from './context.ts';
@@ -117,6 +118,19 @@ export interface ActorSpec<A extends readonly unknown[], S, On> {
    * It does not help an actor that had unawaited work in progress: such an actor cannot be restored.
    */
   resume?(state: NoInfer<S>, interruption: Interruption, ctx: Context): void | Promise<void>;
+  /** The version of the state's shape, a positive integer. Snapshots record it. @default 1 */
+  readonly version?: number;
+  /**
+   * Converts a state that a snapshot recorded with an earlier `version`, and returns the new state. It runs during the
+   * restore, before any actor does, and must be synchronous and send no messages. If it throws, the restore is rejected.
+   */
+  // biome-ignore lint/suspicious/noExplicitAny: the shape depends on the version
+  readonly migrate?: (state: any, version: number) => NoInfer<S>;
+  /**
+   * Names the `key` functions of the consistent-hash routers that this actor keeps in its state. A snapshot cannot hold
+   * a function, so it records the name.
+   */
+  readonly routingKeys?: Readonly<Record<string, ConsistentHashing['key']>>;
   /**
    * The errors that reject the ask without restarting the actor, as a `Refusal` does: an array of error classes, or a
    * function that returns true for such an error. The actor keeps its state, including changes that the handler made

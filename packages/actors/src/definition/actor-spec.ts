@@ -21,6 +21,9 @@ export interface Spec {
     exit?(state: unknown, exit: Exit, ctx: Context): unknown;
   };
   resume?(state: unknown, interruption: unknown, ctx: Context): unknown;
+  readonly version?: number;
+  migrate?(state: unknown, version: number): unknown;
+  readonly routingKeys?: Readonly<Record<string, (payload: never, kind: string) => string | number | bigint>>;
   readonly rejects?: readonly (abstract new (...args: never[]) => unknown)[] | ((error: unknown) => boolean);
   readonly lateSends?: 'drop' | 'deliver';
   readonly mailbox?: MailboxOptions;

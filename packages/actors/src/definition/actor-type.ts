@@ -40,6 +40,9 @@ const PARTS: readonly (keyof Spec)[] = [
   'resume',
   'rejects',
   'lateSends',
+  'version',
+  'migrate',
+  'routingKeys',
 ];
 const HANDLED_SIGNALS: readonly (keyof NonNullable<Spec['signals']>)[] = ['down', 'exit'];
 
@@ -225,8 +228,7 @@ function checkSpec(url: string, name: string, spec: Spec): void {
     if (typeof spec.on[kind] !== 'function')
       throw invalid(where, `on.${kind} to be a function`, described(spec.on[kind]));
   }
-  if (spec.resume !== undefined && typeof spec.resume !== 'function')
-    throw invalid(where, 'resume to be a function', described(spec.resume));
+  checkSnapshotParts(where, spec);
   checkRejects(where, spec.rejects);
   if (![undefined, 'drop', 'deliver'].includes(spec.lateSends))
     throw invalid(where, "lateSends to be 'drop' or 'deliver'", described(spec.lateSends));
@@ -241,6 +243,15 @@ function checkSpec(url: string, name: string, spec: Spec): void {
     if (handlers === undefined) throw invalid(where, `behaviours.${name} to be an object of functions`, 'undefined');
     checkFunctions(where, `behaviours.${name}`, handlers, kinds);
   }
+}
+
+function checkSnapshotParts(where: string, { resume, version = 1, migrate, routingKeys }: Spec): void {
+  for (const [part, given] of Object.entries({ resume, migrate }))
+    if (given !== undefined && typeof given !== 'function')
+      throw invalid(where, `${part} to be a function`, described(given));
+  if (!Number.isSafeInteger(version) || version < 1)
+    throw invalid(where, 'version to be a positive integer', described(version));
+  checkFunctions(where, 'routingKeys', routingKeys, Object.keys(routingKeys ?? {}));
 }
 
 function checkRejects(where: string, rejects: unknown): void {

@@ -56,6 +56,8 @@ const MAILBOX_DEFAULTS = { capacity: 16_384, overflow: 'block' } as const satisf
 /** Resolved mailbox options. The arrays are indexed by message kind. */
 export interface MailboxPolicy {
   readonly capacity: number;
+  /** The `overflow` option, if it was given. A restore applies it to handlers that were added. */
+  readonly overflow: OverflowRule | undefined;
   readonly rules: readonly OverflowRule[];
   readonly keys: readonly (((payload: never) => unknown) | undefined)[];
 }
@@ -85,6 +87,7 @@ export function mailboxPolicy(
   }
   return {
     capacity,
+    overflow: options.overflow,
     rules: kinds.map((kind) => {
       const rule = perKind[kind]?.overflow ?? (perKind[kind]?.key === undefined ? overflow : 'coalesce');
       checkRule(`mailbox.kinds.${kind}.overflow`, rule);

@@ -14,12 +14,14 @@ export interface Candidate {
 }
 
 export interface Picker {
+  /** The position of a strategy that takes the candidates in turn. */
+  turn?: number;
   /** Picks from a non-empty list. `key` is set only for consistent hashing. */
   pick<C extends Candidate>(candidates: readonly C[], key: string | undefined): C;
 }
 
 export class RoundRobin implements Picker {
-  private turn = 0;
+  turn = 0;
 
   pick<C extends Candidate>(candidates: readonly C[]): C {
     // Apply the modulo on each pick, because the list may have changed.
@@ -52,7 +54,7 @@ export class Random implements Picker {
 
 /** Picks the routee with the fewest queued messages, and breaks ties round-robin. */
 export class SmallestMailbox implements Picker {
-  private turn = 0;
+  turn = 0;
 
   pick<C extends Candidate>(candidates: readonly C[]): C {
     const start = this.turn++ % candidates.length;

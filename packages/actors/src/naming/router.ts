@@ -3,7 +3,8 @@
 import { preview } from '@troupe/protocol';
 import { checkAskOptions } from '../ask/options.ts';
 import type { WaitDescription } from '../ask/wait-description.ts';
-import { Flag } from '../cell/cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
+import type { Context } from '../cell/context.ts';
 import type { AnyDefinition } from '../definition/definition-type.ts';
 import { mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
@@ -62,7 +63,7 @@ export type Routees<P> = readonly Ref<P>[] | { readonly key: string; readonly na
  * `system.router` or `ctx.router`.
  *
  * A router is a local object rather than an actor, so it adds no hop. It cannot be sent in a message: send the refs
- * instead, or let the receiver create its own router.
+ * instead, or let the receiver create its own router. A snapshot saves a router that is in an actor's state.
  */
 export interface Router<P> {
   /** Sends a message to the chosen actor. @throws TROUPE_NO_ROUTEE if there is no live actor. */
@@ -174,15 +175,26 @@ function identityOf({ kernel: { nodes }, nodeIndex, id, name, node }: ActorRef):
 
 const isAlive = (routee: Routee): boolean => routee.isAlive;
 
-class RouterTable {
-  private readonly kernel: Kernel;
-  private readonly routing: Routing;
+/** What a snapshot needs to continue a router. */
+interface RouterProgress {
+  readonly follows: string | undefined;
+  readonly turn: number;
+  readonly isClosed: boolean;
+  readonly routees: readonly ActorRef[];
+}
+
+export class RouterTable {
+  readonly kernel: Kernel;
+  readonly routing: Routing;
+  /** The actor that created it, if any. */
+  owner: Cell | undefined = undefined;
   private readonly picker: Picker | undefined;
   private known = new Map<ActorRef, Routee>();
   /** The values of `known`. */
   private list: readonly Routee[] = [];
   private hasWarnedOfKey = false;
-  private readonly isList: boolean;
+  /** The receptionist key, or undefined for a fixed list. */
+  private readonly follows: string | undefined;
   /** Resolves when the routees change, or when the router or system closes. */
   private change = Promise.withResolvers<void>();
   private isClosed = false;
@@ -199,9 +211,9 @@ class RouterTable {
     (kind) => (payload, options) => this.openOne(kind, payload, options as StreamOptions),
   );
 
-  constructor(kernel: Kernel, routing: Routing, isList: boolean) {
+  constructor(kernel: Kernel, routing: Routing, follows: string | undefined) {
     this.kernel = kernel;
-    this.isList = isList;
+    this.follows = follows;
     this.routing = routing;
     this.picker = pickerOf(kernel, routing);
   }
@@ -217,7 +229,7 @@ class RouterTable {
       if (this.kernel.nodes.isClosed) throw systemStopped();
       if (this.isClosed) throw tooFew(count, alive, 'the router is closed. Create a new one.');
       const away = this.list.filter(({ mayComeBack }) => mayComeBack);
-      if (this.isList && alive + away.length < count)
+      if (this.follows === undefined && alive + away.length < count)
         throw tooFew(count, alive, 'the others in the list have stopped. Find out why they stopped.');
       const back = away.map(({ ref }) => this.kernel.nodes.whenUp(ref.nodeIndex).catch(() => {}));
       await Promise.race([this.change.promise, ...back]);
@@ -231,10 +243,24 @@ class RouterTable {
     this.changed();
   }
 
-  /** @internal */
-  follow(key: string): void {
-    this.unwatch = this.kernel.use(Receptionist).watch(
-      key,
+  get progress(): RouterProgress {
+    const { follows, picker, isClosed, known } = this;
+    return { follows, turn: picker?.turn ?? 0, isClosed, routees: [...known.keys()] };
+  }
+
+  continueFrom({ turn, isClosed, routees }: RouterProgress): void {
+    this.learn(routees);
+    this.isClosed = isClosed;
+    if (this.picker?.turn !== undefined) this.picker.turn = turn;
+  }
+
+  /** Starts tracking which routees stop, or which actors register. */
+  track(): void {
+    const { kernel, follows } = this;
+    for (const ref of this.known.keys()) if (follows === undefined || ref.isAbsent) kernel.use(Followed).follow(ref);
+    if (follows === undefined || this.isClosed) return;
+    this.unwatch = kernel.use(Receptionist).watch(
+      follows,
       (refs) => this.learn(refs),
       () => this.changed(),
     );
@@ -363,13 +389,21 @@ class RouterTable {
 /** @internal @throws TROUPE_OPTION_INVALID */
 export function openRouter<P>(kernel: Kernel, routees: Routees<P>, routing: Routing): Router<P> {
   const isList = Array.isArray(routees);
-  const table = new RouterTable(kernel, routing, isList);
-  if (isList) {
-    const refs = routees.map((ref, at) => mustBeRef(ref, kernel, `routee ${at}`));
-    table.learn(refs);
-    for (const ref of refs) kernel.use(Followed).follow(ref);
-  } else table.follow(offerKey(routees as AnyDefinition | string));
+  const table = new RouterTable(kernel, routing, isList ? undefined : offerKey(routees as AnyDefinition | string));
+  if (isList) table.learn(routees.map((ref, at) => mustBeRef(ref, kernel, `routee ${at}`)));
+  table.track();
   return table as unknown as Router<P>;
+}
+
+/** @internal Ties a router to an incarnation, whose end closes it. */
+export function ownRouter<R extends Pick<Router<unknown>, 'close' | 'ready'>>(ctx: Context, router: R): R {
+  const { close } = router;
+  const ready = router.ready.bind(router);
+  return Object.assign(router, {
+    owner: ctx.cell,
+    close: ctx.until(() => close),
+    ready: (count?: number) => ctx.waitWhileWanted(ready(count)),
+  });
 }
 
 const tooFew = (count: number, alive: number, why: string): Error =>

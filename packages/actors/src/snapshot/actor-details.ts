@@ -6,6 +6,7 @@
 import type { Cell } from '../cell/cell.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import { Receptionist } from '../naming/receptionist.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { RemoteChild } from '../supervision/remote-child.ts';
@@ -27,6 +28,8 @@ export interface ActorDetails {
   readonly timers?: readonly TimerDetails[];
   /** The number of timer names that the incarnation has generated. */
   readonly timerSerial?: number;
+  /** The `mailbox.overflow` option of its spawn. */
+  readonly overflow?: OverflowRule;
 }
 
 /** @internal */

@@ -101,9 +101,13 @@ export function recordOf(
   const id = kernel.refs.idOf(cell);
   const record: Writable<ActorRecord> = { id, definition, parent: parentOf(cell), argument, state };
   if (ref.name !== undefined) record.name = ref.name;
+  if ((type.spec.version ?? 1) > 1) record.version = type.spec.version;
   if ((flags & Flag.Failed) !== 0) record.hasFailed = true;
   if (policy !== CHILD_DEFAULTS) record.policy = policy;
-  if (mailbox !== type.mailbox) record.overflow = { capacity: mailbox.capacity, rules: mailbox.rules };
+  if (mailbox !== type.mailbox) {
+    record.overflow = { capacity: mailbox.capacity, rules: mailbox.rules };
+    if (mailbox.overflow !== undefined) detailsOf(record).overflow = mailbox.overflow;
+  }
   const queued = waiting > 0 || more?.urgent !== undefined ? addWaiting(record, cell, waiting, numbers) : undefined;
   if (more !== undefined) addMore(record, cell, more, numbers);
   if (more?.timers !== undefined) addTimers(record, cell, more.timers, queued, instant);

@@ -130,12 +130,14 @@ const core = fields({
     }),
   ),
 });
+const rule = oneOf('block', 'drop-newest', 'drop-oldest', 'fail', 'coalesce');
 const actor = fields({
   node: text,
   id,
   name: optional(text),
   definition: text,
   parent: optional(address),
+  version: optional(is('a positive integer', (value) => isCount(value) && value > 0)),
   hasFailed: flag,
   behaviours: list(text),
   signals: list(signal),
@@ -148,9 +150,7 @@ const actor = fields({
   topics: list(fields({ topic: text, kind: text })),
   watches: list(fields({ key: text, kind: text })),
   policy,
-  overflow: optional(
-    fields({ capacity: count, rules: list(oneOf('block', 'drop-newest', 'drop-oldest', 'fail', 'coalesce')) }),
-  ),
+  overflow: optional(fields({ capacity: count, rules: list(rule) })),
   suspended: optional(why),
   serving: optional((value) => (isSignal(value) ? signal : message)(value)),
   asks: list(fields({ ask: count, target: address, kind: text, left: optional(measure) })),
@@ -167,6 +167,7 @@ const details = fields({
   watches: ranks,
   timers: optional(list(fields({ name: text, due: time, rank: count, queued: list(count) }))),
   timerSerial: optional(count),
+  overflow: optional(rule),
 });
 const order = fields({ children: list(count), offers: list(fields({ key: text, actors: list(count) })) });
 const addressed = fields({ to: address });

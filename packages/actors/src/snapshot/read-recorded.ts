@@ -24,12 +24,15 @@ import type {
 export type Contents = Pick<SystemSnapshot, 'definitions' | 'actors' | 'channels' | 'suspended' | 'details'>;
 type Channel = ChannelOfNodes & { readonly messages: MessageInFlight[] };
 
-/** @throws TROUPE_SNAPSHOT_INVALID */
-export function readContents(recorded: RecordedSnapshot): Contents {
+/**
+ * @param offerNow maps the receptionist keys that routers follow
+ * @throws TROUPE_SNAPSHOT_INVALID
+ */
+export function readContents(recorded: RecordedSnapshot, offerNow?: (key: string) => string): Contents {
   const reader = new Reader(recorded);
   for (const node of recorded.nodes) {
     try {
-      reader.read(node);
+      reader.read(node, offerNow);
     } catch (cause) {
       throw invalid(`the data recorded by ${node.name}`, 'records of actors and messages', 'something else', cause);
     }
@@ -48,9 +51,9 @@ class Reader {
     this.recorded = recorded;
   }
 
-  read({ name, definitions, pieces }: RecordedNode): void {
+  read({ name, definitions, pieces }: RecordedNode, offerNow?: (key: string) => string): void {
     for (const definition of definitions) this.define(definition);
-    for (const record of recordsOf(pieces, new RecordedAddresses(this.recorded.names, definitions))) {
+    for (const record of recordsOf(pieces, new RecordedAddresses(this.recorded.names, definitions, offerNow))) {
       if ('channel' in (record as object)) this.takeMessage(name, record as FlightRecord);
       else this.takeActor(name, definitions, record as ActorRecord);
     }
@@ -132,6 +135,7 @@ class Reader {
       serving: record.serving,
       asks: record.asks ?? [],
       core: record.core,
+      ...(record.version !== undefined && { version: record.version }),
     };
     checkActor(actor, 'an actor');
     this.actors.push(actor as ActorSnapshot);

@@ -8,6 +8,7 @@ import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import { keyOf } from './actor-address.ts';
 import { type FlightRecord, sparse } from './actor-record.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';
+import { readContents } from './read-recorded.ts';
 import { type Piece, RecordWriter } from './record-writer.ts';
 import { RecordedAddresses } from './recorded-refs.ts';
 import { isAsRecorded, originOf, type RecordedNode, type RecordedSnapshot, snapshotOf } from './recorded-snapshot.ts';
@@ -83,18 +84,20 @@ export function relocated(
   const keys = new Map(recorded.nodes.flatMap(({ definitions }) => definitions.map(({ key }) => [key, keyNow(key)])));
   // A watched definition may have no actor, and so be missing from the snapshot's list.
   const offerNow = (key: string): string => keys.get(key) ?? (/^file:.+#/.test(key) ? keyNow(key) : key);
-  const withOffers = withMovedOffers(snapshotOf({ ...recorded, nodes }), offerNow);
+  const withOffers = withMovedOffers({ ...recorded, nodes }, offerNow);
   return snapshotOf(withOffers ? recordValue(withOffers, recorded.names, inspector) : { ...recorded, nodes });
 }
 
 /** Maps the receptionist's keys, which can be those of definitions. Returns undefined if none changes. */
-function withMovedOffers(snapshot: SystemSnapshot, offerNow: (key: string) => string): SystemSnapshot | undefined {
+function withMovedOffers(recorded: RecordedSnapshot, offerNow: (key: string) => string): SystemSnapshot | undefined {
   let hasChanged = false;
   const move = (key: string): string => {
     const now = offerNow(key);
     hasChanged ||= now !== key;
     return now;
   };
+  const { kind, version, id, takenAt, nodes } = snapshotOf(recorded);
+  const snapshot = { kind, version, id, takenAt, nodes, ...readContents(recorded, move) };
   const moveInFlight = (each: MessageInFlight): MessageInFlight => {
     if (each.type !== 'control' || !['offer', 'withdraw', 'spawn'].includes(each.op)) return each;
     const message = { ...(each.message as { key: string; offer?: string; url?: string }) };

@@ -7,11 +7,21 @@
 import type { ReferenceHook } from '@troupe/codec';
 import { Interface } from '../definition/interface.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import { RouterTable } from '../naming/router.ts';
 import type { RefTable } from '../nodes/ref-table.ts';
 import { ID_MAX, isCount, isId, MAIN_NODE } from '../nodes/wire.ts';
 import { type ActorRef, isRef } from '../send/ref.ts';
 import { ActorAddress } from './actor-address.ts';
 import { isExternal, type NodeNumbers, qualifiedName } from './node-numbers.ts';
+import {
+  isSavedRouter,
+  type RestoredRouters,
+  RouterSnapshot,
+  routerRefusal,
+  type SavedRouter,
+  saveRouter,
+  withRoutees,
+} from './saved-routers.ts';
 import type { DefinitionSnapshot } from './system-snapshot.ts';
 
 /**
@@ -19,6 +29,9 @@ import type { DefinitionSnapshot } from './system-snapshot.ts';
  * arrays.
  */
 const PLACES = 64;
+
+export const UPGRADE_FIRST =
+  'Upgrade every process of the cluster to release 0.6, or take the snapshot in a process that has it.';
 
 /** An external node is given by name. */
 type Numbers = number | readonly [node: number | string, id: number, definition: number, name: string | null];
@@ -41,6 +54,9 @@ export class RecordedRefs implements ReferenceHook {
   private readonly kernel: Kernel;
   private readonly nodes: NodeNumbers;
   private readonly numbers = new Map<Interface, number>();
+  private readonly routers = new Map<RouterTable, number>();
+  /** Whether a process of release 0.5 or earlier may read the records. */
+  isForOlderRelease = false;
   private fresh: DefinitionSnapshot[] = [];
   /** Caches the last definition, since consecutive refs often share one. */
   private last: Interface | undefined = undefined;
@@ -55,20 +71,28 @@ export class RecordedRefs implements ReferenceHook {
   /** Restarts the numbering. */
   reset(): void {
     this.numbers.clear();
+    this.routers.clear();
     this.fresh = [];
     this.last = undefined;
   }
 
   is(value: object): boolean {
-    return isRef(value);
+    return isRef(value) || value instanceof RouterTable;
   }
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
-    return this.refs.refusal(value);
+    if (!(value instanceof RouterTable)) return this.refs.refusal(value);
+    return this.isForOlderRelease ? ['a router', UPGRADE_FIRST] : routerRefusal(value, this.kernel);
   }
 
-  encode(value: object): Numbers {
-    const ref = value as ActorRef;
+  encode(value: object): Numbers | SavedRouter<Numbers> {
+    if (!(value instanceof RouterTable)) return this.encodeRef(value as ActorRef);
+    const number = this.routers.get(value) ?? this.routers.size;
+    this.routers.set(value, number);
+    return withRoutees(saveRouter(value, number), (ref) => this.encodeRef(ref));
+  }
+
+  private encodeRef(ref: ActorRef): Numbers {
     if (ref.id === 0 && ref.cell !== undefined) this.refs.exportId(ref.cell);
     const { kernel, nodes } = this;
     const node = nodes.of(ref.nodeIndex) ?? qualifiedName(kernel, ref.nodeIndex);
@@ -109,16 +133,21 @@ export class RecordedRefs implements ReferenceHook {
   }
 }
 
-/** Encodes and decodes `ActorAddress` objects, given all nodes and definitions. */
+/** Encodes and decodes `ActorAddress` and `RouterSnapshot` objects, given all nodes and definitions. */
 export class RecordedAddresses implements ReferenceHook {
   /** By node: the highest actor id that was encoded. */
   readonly lastIds: number[];
   private readonly nodes: readonly string[];
   private readonly definitions: readonly DefinitionSnapshot[];
   private readonly numbers: ReadonlyMap<string, number>;
+  private readonly offerNow: (key: string) => string;
 
-  /** @param nodes the names of all nodes, by index */
-  constructor(nodes: readonly string[], definitions: readonly DefinitionSnapshot[]) {
+  /**
+   * @param nodes the names of all nodes, by index
+   * @param offerNow maps the receptionist keys of the routers that are decoded
+   */
+  constructor(nodes: readonly string[], definitions: readonly DefinitionSnapshot[], offerNow = (key: string) => key) {
+    this.offerNow = offerNow;
     this.nodes = nodes;
     this.definitions = definitions;
     this.lastIds = nodes.map(() => 0);
@@ -126,19 +155,25 @@ export class RecordedAddresses implements ReferenceHook {
   }
 
   is(value: object): boolean {
-    return value instanceof ActorAddress;
+    return value instanceof ActorAddress || value instanceof RouterSnapshot;
   }
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
-    const { node, definition } = value as ActorAddress;
+    if (!(value instanceof ActorAddress))
+      return (value as SavedRouter<ActorAddress>).routees.map((routee) => this.refusal(routee)).find(Boolean);
+    const { node, definition } = value;
     if (!this.nodes.includes(node) && !this.allows(node))
       return [`an actor of node ${node}`, 'Add the node to snapshot.nodes.'];
     if (this.numbers.has(definition)) return undefined;
     return [`an actor of ${definition}`, 'Add the definition to snapshot.definitions.'];
   }
 
-  encode(value: object): Numbers {
-    const { node, id, definition, name } = value as ActorAddress;
+  encode(value: object): Numbers | SavedRouter<Numbers> {
+    if (value instanceof ActorAddress) return this.encodeAddress(value);
+    return withRoutees(value as SavedRouter<ActorAddress>, (routee) => this.encodeAddress(routee));
+  }
+
+  private encodeAddress({ node, id, definition, name }: ActorAddress): Numbers {
     const { nodes, numbers, lastIds } = this;
     const at = nodes.indexOf(node);
     if (at >= 0) lastIds[at] = Math.max(lastIds[at] as number, id);
@@ -155,7 +190,13 @@ export class RecordedAddresses implements ReferenceHook {
     return [node, id];
   }
 
-  decode(data: unknown): ActorAddress {
+  decode(data: unknown): ActorAddress | RouterSnapshot {
+    if (!isSavedRouter(data)) return this.decodeAddress(data);
+    const follows = data.follows === undefined ? undefined : this.offerNow(data.follows);
+    return new RouterSnapshot(withRoutees({ ...data, follows }, (routee) => this.decodeAddress(routee)));
+  }
+
+  private decodeAddress(data: unknown): ActorAddress {
     const [node, id, definition, name] = readNumbers(this.nodes.length, data);
     const at = typeof node === 'string' ? node : this.nodes[node];
     const of = this.definitions[definition];
@@ -188,8 +229,10 @@ export class RestoredRefs implements ReferenceHook {
   private readonly refs: RefTable;
   private readonly interfaces: readonly Interface[];
   private readonly nodes: number;
+  private readonly routers: RestoredRouters;
 
-  constructor({ refs, nodes }: Kernel, interfaces: readonly Interface[]) {
+  constructor({ refs, nodes }: Kernel, interfaces: readonly Interface[], routers: RestoredRouters) {
+    this.routers = routers;
     this.refs = refs;
     this.nodes = nodes.count;
     this.interfaces = interfaces;
@@ -203,7 +246,12 @@ export class RestoredRefs implements ReferenceHook {
     throw new TypeError('RestoredRefs cannot encode refs.');
   }
 
-  decode(data: unknown): ActorRef {
+  decode(data: unknown): ActorRef | RouterTable {
+    if (!isSavedRouter(data)) return this.decodeRef(data);
+    return this.routers.of(withRoutees(data, (routee) => this.decodeRef(routee)));
+  }
+
+  private decodeRef(data: unknown): ActorRef {
     const [node, id, definition, name] = readNumbers(this.nodes, data);
     const of = this.interfaces[definition];
     if (typeof node === 'string' || node >= this.nodes || of === undefined) throw noActor();

@@ -44,6 +44,13 @@ const bodyOf = (snapshot: SystemSnapshot, node: number, id: number): Body =>
 const resentIn = (snapshot: SystemSnapshot) =>
   planOf(snapshot).nodes[1]?.records.filter(({ record }) => record === 'resent');
 
+test('a supervisor is reported if the snapshot lacks the order of its children on several nodes', () => {
+  const parent = at('main', 2);
+  const snapshot = snapshotOf([actor('main', 2), actor('main', 3, { parent }), actor('n1', 1, { parent })]);
+  expect(planOf(snapshot).unordered).toEqual(['main/Actor#2']);
+  expect(planOf({ ...snapshot, details: [{ node: 'n1', id: 1, start: [0, 0] }] }).unordered).toEqual([]);
+});
+
 test('an actor whose supervisor is missing is not restored, nor are its descendants', () => {
   const plan = planOf(
     snapshotOf([
@@ -94,7 +101,7 @@ test('the unstarted asks of an interrupted handler are withdrawn, wherever they 
   ]);
   // The ask from another caller is still handled, although its reply is discarded.
   const { mailbox, stash } = bodyOf(snapshot, 0, 3);
-  expect([...stash, ...mailbox].map(({ payload }) => payload)).toEqual([15]);
+  expect([...stash, ...mailbox].map((message) => (message as MessageSnapshot).payload)).toEqual([15]);
   expect(resentIn(snapshot)).toEqual([]);
 });
 
@@ -117,7 +124,7 @@ test('an ask whose cancellation was in flight is not handled, wherever it is que
       },
     ],
   );
-  expect(bodyOf(snapshot, 0, 3).mailbox.map(({ payload }) => payload)).toEqual([11]);
+  expect(bodyOf(snapshot, 0, 3).mailbox.map((message) => (message as MessageSnapshot).payload)).toEqual([11]);
   expect(resentIn(snapshot)).toMatchObject([{ message: { payload: 14 } }]);
 });
 

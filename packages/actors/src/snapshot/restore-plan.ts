@@ -3,6 +3,7 @@
 import { SetsByKey } from '../collections/sets-by-key.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
+import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
 import { ActorAddress, actorText, keyOf } from './actor-address.ts';
@@ -17,6 +18,14 @@ import {
   type SystemSnapshot,
 } from './system-snapshot.ts';
 
+/** The mailbox of an actor whose spawn overrode that of its definition. */
+export interface SpawnedMailbox {
+  readonly capacity: number;
+  readonly overflow: OverflowRule | undefined;
+  /** By the name of the handler. */
+  readonly rules: ReadonlyMap<string, OverflowRule | undefined>;
+}
+
 /** The part of an actor that is needed before any refs exist. Nodes are given by index. */
 export interface Head {
   readonly id: number;
@@ -24,7 +33,9 @@ export interface Head {
   readonly name: string | undefined;
   readonly parent: readonly [node: number, id: number];
   readonly policy: ChildPolicy;
-  readonly overflow: ActorSnapshot['overflow'];
+  readonly mailbox: SpawnedMailbox | undefined;
+  /** The version of its state, or undefined if it has no state. */
+  readonly version: number | undefined;
   readonly suspended: ActorSnapshot['suspended'];
   readonly behaviours: readonly string[];
 }
@@ -72,7 +83,7 @@ export interface ChildElsewhere {
   readonly name: string | undefined;
   readonly argument: unknown;
   readonly policy: ChildPolicy;
-  readonly overflow: ActorSnapshot['overflow'];
+  readonly mailbox: SpawnedMailbox | undefined;
   readonly offer: string | undefined;
 }
 
@@ -80,6 +91,8 @@ export interface ChildElsewhere {
 export interface Resent {
   readonly record: 'resent';
   readonly to: number;
+  /** Whether it is a tell or an ask for a known handler of a restored actor. */
+  readonly hasTarget: boolean;
   readonly message: Extract<MessageInFlight, { type: 'message' | 'control' }>;
 }
 
@@ -121,9 +134,17 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
   const indexOf = (node: string): number => names.all.indexOf(node);
   const { actors, orphans } = withSupervisors(snapshot.actors);
   const gone = new Set(orphans.map(keyOf));
+  const restored = new Set(actors.map(keyOf));
   const takenBack = new TakenBack(actors, snapshot);
   const details = new Map(snapshot.details?.map((each) => [keyOf(each), each]));
   const detailsOf = (actor: ActorSnapshot): ActorDetails => details.get(keyOf(actor)) ?? NO_DETAILS;
+  const kindsOf = new Map(snapshot.definitions.map(({ key, kinds }) => [key, kinds]));
+  const mailboxOf = (actor: ActorSnapshot): SpawnedMailbox | undefined =>
+    actor.overflow && {
+      capacity: actor.overflow.capacity,
+      overflow: detailsOf(actor).overflow,
+      rules: new Map(kindsOf.get(actor.definition)?.map((kind, at) => [kind, actor.overflow?.rules[at]])),
+    };
   const watchers = new SetsByKey<string, readonly [node: number, id: number]>();
   const monitors = actors.flatMap((actor) =>
     actor.monitors.map((target, at) => ({ actor, target, rank: detailsOf(actor).monitors?.[at] ?? UNRANKED })),
@@ -154,14 +175,20 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
                   ended.has(keyOf({ node: name, id: (message.message as { readonly id: number }).id })))
               : message.type === 'message' && takenBack.keeps(message),
           )
-          .map((message) => ({ record: 'resent', to: indexOf(to), message }) as Resent),
+          .map((message) => {
+            const hasTarget =
+              message.type === 'message' &&
+              restored.has(keyOf(message.to)) &&
+              kindsOf.get(message.to.definition)?.includes(message.kind) === true;
+            return { record: 'resent', to: indexOf(to), hasTarget, message } as Resent;
+          }),
       );
     return {
       node: indexOf(name),
       lastId,
       stamp,
       own: [...new Set([...own, ...children].map(({ definition }) => definition))],
-      heads: own.map((actor) => headOf(actor, rootId, indexOf)),
+      heads: own.map((actor) => headOf(actor, mailboxOf(actor), rootId, indexOf)),
       records: [
         ...(name === names.all[0] ? offersOf(actors, snapshot, detailsOf) : []),
         ...own.map((actor) =>
@@ -170,19 +197,21 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
         ...children
           .map((child) => ({ child, start: startOf(child) }))
           .sort(({ start: a }, { start: b }) => a[0] - b[0] || a[1] - b[1])
-          .map(({ child, start: [after] }) => childOf(child, after, rootId, indexOf)),
+          .map(({ child, start: [after] }) => childOf(child, mailboxOf(child), after, rootId, indexOf)),
         ...resent,
       ],
     };
   });
-  const unordered = snapshot.details === undefined ? withChildrenOnSeveralNodes(actors) : [];
+  const unordered = unorderedIn(actors, detailsOf);
   return { nodes, orphans: orphans.map(({ node, name, id }) => `${node}/${name ?? id}`), unordered };
 }
 
-function withChildrenOnSeveralNodes(actors: readonly ActorSnapshot[]): string[] {
+function unorderedIn(actors: readonly ActorSnapshot[], detailsOf: (actor: ActorSnapshot) => ActorDetails): string[] {
   const nodes = new SetsByKey<string, string>();
-  for (const { node, parent } of actors) if (parent !== undefined) nodes.add(keyOf(parent), node);
-  return actors.filter((actor) => nodes.of(keyOf(actor)).size > 1).map(actorText);
+  for (const child of actors)
+    if (child.parent !== undefined && detailsOf(child).start === undefined) nodes.add(keyOf(child.parent), child.node);
+  // A suspended supervisor may be waiting for a spawn. That child has no position yet, and rightly comes last.
+  return actors.filter((actor) => actor.suspended === undefined && nodes.of(keyOf(actor)).size > 1).map(actorText);
 }
 
 /** Returns all registrations in their original order. Those that were in flight follow the others. */
@@ -211,12 +240,23 @@ function offersOf(
 }
 
 function headOf(
-  { id, definition: key, name, parent, policy, overflow, suspended, behaviours }: ActorSnapshot,
+  { id, definition: key, name, parent, policy, hasFailed, version = 1, suspended, behaviours }: ActorSnapshot,
+  mailbox: SpawnedMailbox | undefined,
   rootId: number,
   indexOf: (node: string) => number,
 ): Head {
   const above = parent === undefined ? ([0, rootId] as const) : ([indexOf(parent.node), parent.id] as const);
-  return { id, key, name, parent: above, policy, overflow, suspended, behaviours };
+  return {
+    id,
+    key,
+    name,
+    parent: above,
+    policy,
+    mailbox,
+    version: hasFailed ? undefined : version,
+    suspended,
+    behaviours,
+  };
 }
 
 function bodyOf(
@@ -259,7 +299,8 @@ function withFiredTimers({ mailbox, timers }: ActorSnapshot, details: ActorDetai
 }
 
 function childOf(
-  { node, id, definition: key, name, argument, policy, parent, offers, overflow }: ActorSnapshot,
+  { node, id, definition: key, name, argument, policy, parent, offers }: ActorSnapshot,
+  mailbox: SpawnedMailbox | undefined,
   after: number,
   rootId: number,
   indexOf: (node: string) => number,
@@ -276,7 +317,7 @@ function childOf(
     name,
     argument,
     policy,
-    overflow,
+    mailbox,
     offer,
   };
 }

@@ -1,8 +1,8 @@
 /**
  * Restores a snapshot into a fresh system. All nodes complete each phase before the next begins:
  *
- * 1. Load and validate the definitions.
- * 2. Create the actors, paused.
+ * 1. Load the definitions, whose handlers may have changed.
+ * 2. Create the actors, paused, and migrate their states.
  * 3. Resend the messages that were in flight, and resume the actors.
  *
  * A failure in the first phase creates no actors. After any failure, the caller shuts the system down.
@@ -23,7 +23,7 @@ import { type NodePlan, type RestorePlan, restorePlan } from './restore-plan.ts'
 import { RestoredActors } from './restored-actors.ts';
 import { Restoring } from './restoring.ts';
 import type { MessageOf } from './snapshot-control.ts';
-import type { ActorSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
+import type { ActorSnapshot, DefinitionSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
 
 type WhyStuck = SuspendedActor['why'];
 
@@ -52,8 +52,6 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
   const snapshot = inOneSystem(withoutUnsafeMembers(kernel, mustFit(given, kernel.nodes.all)), kernel.name);
   const { channel } = kernel.use(Restoring);
   const root = kernel.root.cell;
-  // Register the interfaces, so that the application's refs work even if it has not loaded the modules.
-  for (const { key, kinds, streams } of snapshot.definitions) Interface.of(key, kinds, streams);
   const plan: RestorePlan = restorePlan(kernel, root === undefined ? 0 : kernel.refs.exportId(root), snapshot);
   if (plan.orphans.length > 0)
     kernel.host.log.warn(
@@ -66,11 +64,16 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
       'the snapshot lacks the start order of these supervisors, so their children are restored in the order of their nodes',
     );
   const addresses = new RestoredAddresses(kernel.nodes.all, snapshot.definitions);
-  await onAll(plan, (node) => prepare(kernel, snapshot, addresses, node, ready === undefined));
+  const current = new Map<string, DefinitionSnapshot>();
+  await onAll(plan, async (node) => {
+    for (const definition of await prepare(kernel, snapshot, addresses, node, ready === undefined))
+      addCurrent(current, definition);
+  });
+  const loaded = [...current.values()];
   try {
     await onAll(plan, ({ node, lastId: recorded, stamp }) => {
       const lastId = Math.max(recorded, addresses.lastIds[node] as number);
-      return channel.call(node, { op: 'restore-create', lastId, stamp });
+      return channel.call(node, { op: 'restore-create', lastId, stamp, loaded });
     });
   } catch (error) {
     await Promise.allSettled(plan.nodes.map(({ node }) => channel.call(node, { op: 'restore-over' })));
@@ -79,6 +82,19 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
   listForServices(kernel, snapshot);
   ready?.();
   await onAll(plan, ({ node }) => channel.call(node, { op: 'restore-begin' }));
+}
+
+/** Refs address handlers by index, so all nodes must have loaded the same code. @throws TROUPE_SNAPSHOT_MISMATCH */
+function addCurrent(current: Map<string, DefinitionSnapshot>, definition: DefinitionSnapshot): void {
+  const { key, kinds } = definition;
+  const other = current.get(key)?.kinds ?? kinds;
+  current.set(key, definition);
+  if (other.join() === kinds.join()) return;
+  throw actorError(
+    'TROUPE_SNAPSHOT_MISMATCH',
+    `The nodes have loaded different versions of ${key}, with the handlers [${other.join(', ')}] and [${kinds.join(', ')}]. Restore the snapshot in a new process. Nothing was restored.`,
+    { definition: key },
+  );
 }
 
 function withoutUnsafeMembers({ nodes, host }: Kernel, snapshot: SystemSnapshot): SystemSnapshot {
@@ -97,18 +113,19 @@ function listForServices(kernel: Kernel, { actors }: SystemSnapshot): void {
   }
 }
 
+/** @returns the current form of the definitions that the node has loaded */
 async function prepare(
   kernel: Kernel,
   { definitions }: SystemSnapshot,
   addresses: RecordedAddresses,
   { node, own, heads, records }: NodePlan,
   hasStores: boolean,
-): Promise<void> {
-  const sendControl = async (part: Partial<MessageOf<'restore-part'>>): Promise<void> => {
+): Promise<readonly DefinitionSnapshot[]> {
+  const sendControl = async (part: Partial<MessageOf<'restore-part'>>): Promise<unknown> => {
     const nothing = { definitions: [], own: [], heads: [], piece: undefined };
-    await kernel.use(Restoring).channel.call(node, { op: 'restore-part', ...nothing, ...part });
+    return await kernel.use(Restoring).channel.call(node, { op: 'restore-part', ...nothing, ...part });
   };
-  await sendControl({ definitions, own });
+  const loaded = (await sendControl({ definitions, own })) as readonly DefinitionSnapshot[];
   for (let at = 0; at < heads.length; at += HEADS) await sendControl({ heads: heads.slice(at, at + HEADS), hasStores });
   const pieces: Piece[] = [];
   const writer = new RecordWriter(kernel.host.inspector, addresses);
@@ -119,6 +136,7 @@ async function prepare(
     if (at === records.length - 1) writer.flush();
     for (const piece of pieces.splice(0)) await sendControl({ piece });
   }
+  return loaded;
 }
 
 /** Runs a phase on all nodes. Errors about suspended actors are merged into one. */

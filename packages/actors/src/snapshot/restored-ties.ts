@@ -11,6 +11,7 @@ import { Topics } from '../naming/topics.ts';
 import { watchOffers } from '../naming/watches.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { byRank, type TimerDetails, UNRANKED } from './actor-details.ts';
+import { kindOf } from './changed-code.ts';
 import type { Body } from './restore-plan.ts';
 import type { TimerSnapshot } from './system-snapshot.ts';
 
@@ -35,24 +36,24 @@ export class RestoredTies {
     this.kernel = kernel;
   }
 
-  /** @param kindOf returns the index of a handler, or throws */
-  add(cell: Cell, { timers, monitors, topics, watches, details }: Body, kindOf: (kind: string) => number): void {
+  /** @throws TROUPE_SNAPSHOT_MISMATCH */
+  add(cell: Cell, { timers, monitors, topics, watches, details }: Body): void {
     const { kernel, others } = this;
     if (timers.length > 0) {
       const byName = new Map(details.timers?.map((timer) => [timer.name, timer]));
-      for (const timer of timers) this.addTimer(cell, timer, kindOf(timer.kind), byName.get(timer.name));
+      for (const timer of timers) this.addTimer(cell, timer, byName.get(timer.name));
     }
     for (const [at, target] of (monitors as unknown as ActorRef[]).entries())
       others.push({ rank: details.monitors?.[at] ?? UNRANKED, start: () => kernel.monitors.monitor(cell, target) });
     for (const [at, { topic, kind: name }] of topics.entries()) {
-      const kind = kindOf(name);
+      const kind = kindOf(cell.ref, name, 'a subscription');
       const start = (): void => kernel.use(Topics).subscribe({ name: topic }, cell, kind);
       others.push({ rank: details.topics?.[at] ?? UNRANKED, start });
     }
     // A watch ends with its incarnation.
     if ((cell.flags & Flag.Failed) !== 0) return;
     for (const [at, { key, kind: name }] of watches.entries()) {
-      const kind = kindOf(name);
+      const kind = kindOf(cell.ref, name, 'a watch');
       const start = (): void => watchOffers(kernel.lifecycle.contextOf(cell), { key, kind });
       others.push({ rank: details.watches?.[at] ?? UNRANKED, start });
     }
@@ -67,8 +68,9 @@ export class RestoredTies {
     for (const tie of byRank(this.others.splice(0))) tie.start();
   }
 
-  private addTimer(cell: Cell, timer: TimerSnapshot, kind: number, details: TimerDetails | undefined): void {
+  private addTimer(cell: Cell, timer: TimerSnapshot, details: TimerDetails | undefined): void {
     const { name, left, period, payload } = timer;
+    const kind = kindOf(cell.ref, timer.kind, 'a timer');
     // The timer gets its time in `start`.
     armTimer(cell, name, Number.POSITIVE_INFINITY, period, kind, payload);
     const own = cell.extra.timers?.get(name) as ActorTimer;

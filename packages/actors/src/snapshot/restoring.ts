@@ -7,7 +7,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { Causality } from '../causal/causality.ts';
 import { Cell, Flag } from '../cell/cell.ts';
 import { Chain } from '../collections/chain.ts';
-import { type ActorType, Signal } from '../definition/actor-type.ts';
+import { ActorType, Signal } from '../definition/actor-type.ts';
 import { findType } from '../definition/find-type.ts';
 import { Interface } from '../definition/interface.ts';
 import { plainError } from '../diagnostics/plain-error.ts';
@@ -15,7 +15,6 @@ import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { Stat } from '../kernel/stats.ts';
 import { SHUTDOWN } from '../lifecycle/reason.ts';
-import type { MailboxOptions, MailboxPolicy } from '../mailbox/mailbox-policy.ts';
 import { MessageQueue } from '../mailbox/message-queue.ts';
 import { Receptionist } from '../naming/receptionist.ts';
 import type { Channel } from '../nodes/control.ts';
@@ -25,6 +24,14 @@ import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
 import { signalOf } from './actor-record.ts';
+import {
+  handlerLost,
+  kindOf,
+  mailboxOptionsOf,
+  mailboxPolicyOf,
+  migrateState,
+  mustReadVersion,
+} from './changed-code.ts';
 import { runnerOf } from './core-record.ts';
 import { interruptionOf } from './interruption.ts';
 import { recordsOf } from './read-records.ts';
@@ -33,6 +40,7 @@ import { RestoredRefs } from './recorded-refs.ts';
 import type { Body, ChildElsewhere, Head, PlanRecord, Resent } from './restore-plan.ts';
 import { suspendedError } from './restore-system.ts';
 import { RestoredTies, requeueTimer } from './restored-ties.ts';
+import { RestoredRouters } from './saved-routers.ts';
 import type { MessageOf, RestoreMessage } from './snapshot-control.ts';
 import { restoreMessages } from './snapshot-messages.ts';
 import { Snapshots } from './snapshots.ts';
@@ -48,48 +56,65 @@ export class Restoring {
   private step: 'prepare' | 'create' | 'begin' | 'over' = 'prepare';
   private readonly types = new Map<string, ActorType>();
   private heads: Head[] = [];
-  private readonly interfaces: Interface[] = [];
+  private readonly definitions: DefinitionSnapshot[] = [];
   private pieces: Piece[] = [];
   private readonly cells = new Map<number, Cell>();
   private bodies: (readonly [cell: Cell, body: Body, resumeCore: (() => void) | undefined])[] = [];
   private resent: Resent[] = [];
   private readonly ties: RestoredTies;
+  private readonly routers: RestoredRouters;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
     this.channel = kernel.control.register(restoreMessages(this));
     this.ties = new RestoredTies(kernel);
+    this.routers = new RestoredRouters(kernel);
   }
 
-  /** @throws (rejects) TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED */
-  async prepare(from: number, part: MessageOf<'restore-part'>): Promise<void> {
+  /**
+   * @returns the current form of the definitions in `own`
+   * @throws (rejects) TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
+   */
+  async prepare(from: number, part: MessageOf<'restore-part'>): Promise<DefinitionSnapshot[]> {
     this.mustBe(from, 'prepare');
     const { definitions, own, heads, piece } = part;
     if (piece !== undefined && !isPiece(piece)) throw this.kernel.control.malformed(from, 'records');
+    const loaded: DefinitionSnapshot[] = [];
     for (const definition of definitions) {
-      const { key, kinds, streams } = definition;
-      if (own.includes(key)) this.types.set(key, await this.typeOf(definition));
-      this.interfaces.push(Interface.of(key, kinds, streams));
+      const { key } = definition;
+      this.definitions.push(definition);
+      if (!own.includes(key)) continue;
+      const type = await this.typeOf(key);
+      this.types.set(key, type);
+      loaded.push({ key, kinds: type.interface.kinds, streams: type.interface.streams });
     }
-    this.mustBehave(heads);
+    this.mustFit(heads);
     this.mustResume(heads, part.hasStores === true);
     this.heads.push(...heads);
     if (piece !== undefined) this.pieces.push(piece);
+    return loaded;
   }
 
-  async create(from: number, lastId: number, stamp: unknown): Promise<void> {
+  async create(from: number, { lastId, stamp, loaded = [] }: MessageOf<'restore-create'>): Promise<void> {
     this.mustBe(from, 'prepare');
     this.step = 'create';
     const { kernel, heads } = this;
-    unwatched(kernel, () => {
+    const children = unwatched(kernel, () => {
       for (const head of heads) this.cells.set(head.id, this.make(head));
       for (const { id, parent } of heads) (this.cells.get(id) as Cell).parent = this.parentOf(...parent);
       kernel.lifecycle.skipTo(lastId);
       // Restored states may have refs to stopped actors. Reserve their ids, also for this node's later incarnations.
       kernel.refs.count(lastId);
       this.resumeFrom(stamp);
-      this.attachAll(this.decode());
+      return this.decode(this.interfacesOf(loaded));
     });
+    for (const { id, version } of heads) {
+      const cell = this.cells.get(id) as Cell;
+      if (version === undefined || version === (cell.type.spec.version ?? 1)) continue;
+      heartbeat(kernel);
+      migrateState(cell, version);
+    }
+    unwatched(kernel, () => this.attachAll(children));
     for (const { id, name, parent } of heads) {
       if (name === undefined) continue;
       const claim = await kernel.ports.names.claim(name, parent[0]);
@@ -106,6 +131,7 @@ export class Restoring {
     unwatched(this.kernel, () => {
       for (const { to, message } of this.resent) this.resend(to, message);
       this.ties.start();
+      this.routers.start();
     });
     for (const each of this.bodies) this.proceed(...each);
     // Break links last, because that may stop other actors, which must have resumed by then.
@@ -132,9 +158,9 @@ export class Restoring {
     throw this.kernel.control.malformed(from, 'the steps of a restore in order');
   }
 
-  private async typeOf({ key, kinds, streams }: DefinitionSnapshot): Promise<ActorType> {
+  private async typeOf(key: string): Promise<ActorType> {
     const url = key.slice(0, key.lastIndexOf('#'));
-    const type = await findType(this.kernel, key, url).catch((cause: unknown) => {
+    return await findType(this.kernel, key, url).catch((cause: unknown) => {
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
         `The definition ${key} in the snapshot could not be loaded. If its module has moved, use relocateSnapshot. Nothing was restored. ${isTroupeError(cause) ? cause.message : String(cause)}`,
@@ -142,29 +168,25 @@ export class Restoring {
         cause,
       );
     });
-    const { kinds: now, streams: streamsNow } = type.interface;
-    const lost = kinds.filter((kind) => !now.includes(kind));
-    const added = now.filter((kind) => !kinds.includes(kind));
-    const isSame = lost.length + added.length === 0;
-    const isInOrder = isSame && kinds.every((kind, at) => now[at] === kind);
-    const turned = isInOrder ? kinds.filter((_, at) => streams.includes(at) !== streamsNow.includes(at)) : [];
-    if (isInOrder && turned.length === 0) return type;
-    const differences = [
-      ...(lost.length > 0 ? [`it no longer has [${lost.join(', ')}]`] : []),
-      ...(added.length > 0 ? [`it also has [${added.join(', ')}]`] : []),
-      ...(isSame && !isInOrder ? [`they are in a different order, [${now.join(', ')}]`] : []),
-      ...(turned.length > 0 ? [`[${turned.join(', ')}] changed to or from a stream`] : []),
-    ];
-    throw actorError(
-      'TROUPE_SNAPSHOT_MISMATCH',
-      `The definition ${key} had the handlers [${kinds.join(', ')}] in the snapshot, but has changed: ${differences.join('; ')}. Nothing was restored.`,
-      { definition: key, lost, added },
-    );
   }
 
-  private mustBehave(heads: readonly Head[]): void {
-    for (const { key, behaviours } of heads) {
-      const lost = behaviours.filter((name) => this.types.get(key)?.behaviours.has(name) !== true);
+  /**
+   * Returns the current handlers of each definition in the snapshot. Registering them makes the application's refs work
+   * even if it has not loaded the modules. A definition that no node has loaded has only stopped actors.
+   */
+  private interfacesOf(loaded: readonly DefinitionSnapshot[]): Interface[] {
+    const current = new Map(loaded.map((definition) => [definition.key, definition]));
+    return this.definitions.splice(0).map((saved) => {
+      const { key, kinds, streams } = current.get(saved.key) ?? ActorType.find(saved.key)?.interface ?? saved;
+      return Interface.of(key, kinds, streams);
+    });
+  }
+
+  private mustFit(heads: readonly Head[]): void {
+    for (const { key, version, behaviours } of heads) {
+      const type = this.types.get(key);
+      if (type !== undefined && version !== undefined) mustReadVersion(type, version);
+      const lost = behaviours.filter((name) => type?.behaviours.has(name) !== true);
       if (lost.length === 0) continue;
       throw actorError(
         'TROUPE_SNAPSHOT_MISMATCH',
@@ -204,12 +226,12 @@ export class Restoring {
     );
   }
 
-  private make({ id, key, name, policy, overflow }: Head): Cell {
+  private make({ id, key, name, policy, mailbox: spawned }: Head): Cell {
     const { kernel } = this;
     const type = this.types.get(key);
     if (type === undefined || id > ID_MAX || kernel.exported(id) !== undefined)
       throw kernel.control.malformed(MAIN_NODE, `an actor with a known definition and a unique id (${key}, ${id})`);
-    const mailbox: MailboxPolicy = overflow === undefined ? type.mailbox : { ...type.mailbox, ...overflow };
+    const mailbox = spawned === undefined ? type.mailbox : mailboxPolicyOf(type, spawned);
     const cell = new kernel.assembly.Cell(kernel, type, undefined, name, mailbox, policy, id);
     // The actor is paused until all nodes have created their actors.
     cell.flags |= Flag.Blocked;
@@ -246,21 +268,34 @@ export class Restoring {
   }
 
   /** @returns the remote children, in start order */
-  private decode(): ChildElsewhere[] {
+  private decode(interfaces: readonly Interface[]): ChildElsewhere[] {
     const { kernel } = this;
     const children: ChildElsewhere[] = [];
-    // Addresses decode to live refs, since all local actors exist by now.
-    for (const each of recordsOf(this.pieces.splice(0), new RestoredRefs(kernel, this.interfaces))) {
-      const record = each as PlanRecord;
-      if (record.record === 'resent') this.resent.push(record);
-      else if (record.record === 'child') children.push(record);
-      else if (record.record === 'actor') this.fill(this.cells.get(record.id) as Cell, record);
-      else kernel.use(Receptionist).offerHere(record.key, record.actor as unknown as ActorRef);
+    try {
+      // Addresses decode to live refs, since all local actors exist by now.
+      for (const each of recordsOf(this.pieces.splice(0), new RestoredRefs(kernel, interfaces, this.routers))) {
+        const record = each as PlanRecord;
+        if (record.record === 'resent') this.keep(record);
+        else if (record.record === 'child') children.push(record);
+        else if (record.record === 'actor') this.fill(this.cells.get(record.id) as Cell, record);
+        else kernel.use(Receptionist).offerHere(record.key, record.actor as unknown as ActorRef);
+      }
+    } catch (error) {
+      // The decoder wraps the error of a router.
+      const cause = isTroupeError(error, 'TROUPE_FRAME_MALFORMED') ? error.cause : undefined;
+      throw isTroupeError(cause, 'TROUPE_SNAPSHOT_MISMATCH') ? cause : error;
     }
     return children;
   }
 
-  private adopt({ parent, node, id, key, name, argument, policy, overflow, offer }: ChildElsewhere): void {
+  private keep(resent: Resent): void {
+    const { message, hasTarget } = resent;
+    if (hasTarget && message.type === 'message' && message.wants !== 'a stream')
+      kindOf(message.to as unknown as ActorRef, message.kind, 'a message in flight');
+    this.resent.push(resent);
+  }
+
+  private adopt({ parent, node, id, key, name, argument, policy, mailbox, offer }: ChildElsewhere): void {
     const { kernel } = this;
     const above = this.parentOf(kernel.index, parent) as Cell;
     const type = this.types.get(key) as ActorType;
@@ -271,7 +306,7 @@ export class Restoring {
       url: type.url,
       argument,
       name,
-      mailbox: overflow && mailboxOf(overflow, type),
+      mailbox: mailbox && mailboxOptionsOf(type, mailbox),
       policy,
       offer,
       id: 0,
@@ -291,8 +326,12 @@ export class Restoring {
       cell.handlers = type.behaviours.get(body.behaviours.at(-1) as string) as typeof cell.handlers;
     }
     if (body.interrupted !== undefined) cell.signal(Signal.Resume, interruptionOf(body.interrupted));
-    for (const { signal, payload } of body.signals) if (signal !== 'step') cell.signal(signalOf(signal), payload);
-    this.ties.add(cell, body, (kind) => this.kindOf(cell, kind));
+    for (const { signal, payload } of body.signals) {
+      const kind = type.signals + signalOf(signal);
+      if (type.handlers[kind] === undefined) throw handlerLost(cell.ref, type.handlerName(kind), 'a queued signal');
+      if (signal !== 'step') cell.signal(signalOf(signal), payload);
+    }
+    this.ties.add(cell, body);
     for (const message of body.mailbox) {
       if ('timer' in message) requeueTimer(cell, message.timer);
       else this.put(cell, message, (kind, payload, sender) => cell.enqueue(kind, payload, sender));
@@ -333,13 +372,11 @@ export class Restoring {
   ): void {
     if (wants === 'a stream') return;
     const by = sender as unknown as ActorRef | undefined;
-    put(this.kindOf(cell, kind), payload, by === undefined ? undefined : (by.cell ?? by.nodeIndex * 2 ** 32 + by.id));
-  }
-
-  private kindOf(cell: Cell, kind: string): number {
-    const index = cell.type.interface.kinds.indexOf(kind);
-    if (index < 0) throw this.kernel.control.malformed(MAIN_NODE, `a kind of ${cell.type.key} (${kind})`);
-    return index;
+    put(
+      kindOf(cell.ref, kind, 'a queued message'),
+      payload,
+      by === undefined ? undefined : (by.cell ?? by.nodeIndex * 2 ** 32 + by.id),
+    );
   }
 
   private resend(node: number, message: Resent['message']): void {
@@ -381,19 +418,3 @@ export class Restoring {
 
 /** Whether the actor restarts rather than resumes: it had failed, or its core reloads from a disk. */
 const beginsAgain = ({ hasFailed, core }: Body): boolean => hasFailed || core?.isInMemory === false;
-
-/**
- * Converts a recorded mailbox policy to spawn options, for use when the actor's node restarts. Kinds that use the
- * definition's rule are omitted. An option would also override their `key`, and messages with different keys would then
- * be coalesced.
- */
-function mailboxOf(
-  { capacity, rules }: NonNullable<Head['overflow']>,
-  { interface: { kinds }, mailbox }: ActorType,
-): MailboxOptions {
-  const changed = kinds.flatMap((kind, at) => {
-    const overflow = rules[at] ?? 'block';
-    return overflow === mailbox.rules[at] ? [] : [[kind, { overflow }] as const];
-  });
-  return { capacity, kinds: Object.fromEntries(changed) };
-}

@@ -106,14 +106,20 @@ export type RestoreMessage =
       readonly op: 'restore-part';
       /** All definitions, indexed by the numbers that records use. Sent only in the first message. */
       readonly definitions: readonly DefinitionSnapshot[];
-      /** The definitions of this node's actors and their children. They are loaded and must be unchanged. */
+      /** The definitions of this node's actors and their children. The node loads them, and replies with their current form. */
       readonly own: readonly string[];
       readonly heads: readonly Head[];
       /** Whether the members among `heads` can reach their own storage. */
       readonly hasStores?: boolean;
       readonly piece: Piece | undefined;
     }
-  | { readonly op: 'restore-create'; readonly lastId: number; readonly stamp: unknown }
+  | {
+      readonly op: 'restore-create';
+      readonly lastId: number;
+      readonly stamp: unknown;
+      /** The current form of the definitions that any node has loaded. */
+      readonly loaded?: readonly DefinitionSnapshot[];
+    }
   | { readonly op: 'restore-begin' }
   /** The restore was aborted. Discard the states, and unblock the lanes, because stopping actors wait for their remote children. */
   | { readonly op: 'restore-over' };

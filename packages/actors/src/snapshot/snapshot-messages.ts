@@ -79,11 +79,15 @@ export function restoreMessages(restoring: Restoring): MessageSpecs<RestoreMessa
         ['heads', listOf(head)],
         ['piece', optional(object)],
       ],
+      reply: definitions,
       handle: (from, part) => restoring.prepare(from, part),
     },
     'restore-create': {
-      fields: [['lastId', isCount]],
-      handle: (from, { lastId, stamp }) => restoring.create(from, lastId, stamp),
+      fields: [
+        ['lastId', isCount],
+        ['loaded', optional(definitions)],
+      ],
+      handle: (from, message) => restoring.create(from, message),
     },
     'restore-begin': { fields: [], handle: (from) => restoring.begin(from) },
     'restore-over': { fields: [], handle: (from) => restoring.abort(from) },

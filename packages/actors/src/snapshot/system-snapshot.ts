@@ -62,10 +62,7 @@ export interface NodeSnapshot {
   readonly stamp: unknown;
 }
 
-/**
- * A definition in a snapshot. To restore the snapshot, the definition must still have the same handlers in the same
- * order.
- */
+/** A definition as it was when a snapshot was taken. A restore matches its handlers by name. */
 export interface DefinitionSnapshot {
   /** The definition's key, `url#name`. */
   readonly key: string;
@@ -170,6 +167,8 @@ export interface ActorSnapshot {
   readonly argument: unknown;
   /** Its state. */
   readonly state: unknown;
+  /** The `version` of its definition, if that is above 1. */
+  readonly version?: number;
   /** Whether it had failed and was waiting to be restarted. If so, it has no state. */
   readonly hasFailed: boolean;
   /** Its stack of behaviours. The last one is active. */
