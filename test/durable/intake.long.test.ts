@@ -1,5 +1,6 @@
 /** `enqueue` and `begin` on PostgreSQL need only the database. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { encodeValue } from '@troupe/entity/extension';
 import { decodeSaved, encodeRecord, type StagedMessage, shardOfId } from '@troupe/entity/internal';
 import pg from 'pg';
@@ -11,6 +12,7 @@ import { postgres } from 'troupe/postgres';
 import type { Queues, Subscription } from 'troupe/queue';
 import * as queue from 'troupe/queue';
 import { instrument } from 'troupe/telemetry';
+import { defineWorkflow, sendEvent } from 'troupe/workflow';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { hasPostgres, type Postgres, startPostgres } from '../entity/postgres.fixture.ts';
@@ -87,6 +89,72 @@ describe.skipIf(!hasPostgres)('a cluster without hosts (needs postgres)', { time
     expect(seen.every(({ id }, index) => id > (seen[index - 1]?.id ?? 0))).toBe(true);
     expect(await consumed(worker.queues, News.subscription('audit'), 1)).toMatchObject([{ payload: 'news' }]);
     expect(await web.workflows.result(Double, run)).toBe(42);
+  });
+
+  it('stores no begin whose signal has aborted', async () => {
+    await using web = await join('aborted', 'client');
+    const begin = (options: object) =>
+      expect(web.workflows.begin(Double, 1, { ...options, signal: AbortSignal.abort() })).rejects.toMatchObject({
+        kind: 'cancelled',
+      });
+    for (const options of [{}, { id: 'r' }]) await begin(options);
+    await committed((transaction) => begin({ transaction }));
+    expect((await sql.query('TABLE aborted_staged')).rows).toEqual([]);
+  });
+
+  it('begins a run with the id of one that has expired without a host', async () => {
+    const workflows = [defineWorkflow(import.meta, 'Brief', async (_flow, n: number) => n, { retention: 2_000 })];
+    const first = await join('expired', 'host', '0.4', { workflows });
+    await first.workflows.run('Brief', 1, { id: 'r' });
+    await first.system.drain();
+    await using web = await join('expired', 'client', '0.4', { workflows });
+    await sleep(2_000);
+    await web.workflows.begin('Brief', 2, { id: 'r' });
+    await using worker = await join('expired', 'host', '0.4', { workflows });
+    expect(await worker.workflows.result('Brief', 'r')).toBe(2);
+  });
+
+  it('compares the commit of an event with the deadline, although the worker returns later', async () => {
+    const TIMEOUT = 10_000;
+    const Paid = defineWorkflow(import.meta, 'Paid', (flow) =>
+      flow.waitFor('paid', { timeout: TIMEOUT }).catch(() => 'timeout'),
+    );
+    const Wallet = entity.defineEntity(import.meta, 'Wallet', {
+      init: () => ({}),
+      on: {
+        pay(_state, id: string, ctx) {
+          for (const name of ['viewed', 'paid']) sendEvent(ctx, Paid, id, name, name);
+        },
+      },
+    });
+    await using web = await join('timely', 'host', '0.4', { entities: [Wallet] });
+    const first = await join('timely', 'host', '0.4', { workflows: [Paid] });
+    const ids = ['timely', 'late', 'never'];
+    await Promise.all(ids.map((id) => first.workflows.begin(Paid, undefined, { id })));
+    await first.system.drain();
+    await web.system.entity(Wallet, '').ask.pay('timely');
+    await sleep(TIMEOUT);
+    await web.system.entity(Wallet, '').ask.pay('late');
+    await using worker = await join('timely', 'host', '0.4', { workflows: [Paid] });
+    expect(await Promise.all(ids.map((id) => worker.workflows.result(Paid, id)))).toEqual([
+      'paid',
+      'timeout',
+      'timeout',
+    ]);
+  });
+
+  it('starts the run of another concurrency key before a burst has been read', async () => {
+    const Import = defineWorkflow(import.meta, 'Import', async (_flow, _tenant: string) => {}, {
+      concurrency: { key: (tenant) => tenant },
+    });
+    await using web = await join('burst', 'client', '0.4', { workflows: [Import] });
+    await committed(async (transaction) => {
+      for (const _ of range(2_000)) await web.workflows.begin(Import, 'big', { transaction });
+    });
+    const id = await web.workflows.begin(Import, 'ann');
+    await using worker = await join('burst', 'host', '0.4', { workflows: [Import] });
+    await worker.workflows.result(Import, id);
+    expect((await sql.query('SELECT FROM burst_staged')).rowCount).toBeGreaterThan(256);
   });
 
   it('keeps an ordered job behind one that release 0.3 has staged', async () => {

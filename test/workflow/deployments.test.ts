@@ -4,7 +4,7 @@ import { createSystem } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity } from 'troupe/entity';
 import { nats } from 'troupe/nats';
-import { type AnyWorkflow, defineWorkflow, start, type Workflows } from 'troupe/workflow';
+import { type AnyWorkflow, defineWorkflow, sendEvent, start, type Workflows } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { simulateActors, simulateProcesses } from '../simulate.ts';
 
@@ -42,6 +42,77 @@ it('lets runs with an appended step wait on older code, and continues them on th
     expect(await world.call('a', results)).toEqual(IDS);
   });
 });
+
+it('keeps a sent event behind one whose handler a crash has interrupted', () => {
+  const storage = memoryStore();
+  let onEvent = (): void => {};
+  const Pair = defineWorkflow(import.meta, 'W', async (flow) => {
+    const first = await flow.waitFor('next');
+    onEvent();
+    return [first, await flow.waitFor('next')];
+  });
+  const Parcel = defineEntity(import.meta, 'Parcel', {
+    init: () => ({}),
+    on: { ship: (_state, id: string, ctx) => sendEvent(ctx, Pair, id, 'next', 'shipped') },
+  });
+  const a = async () => {
+    const system = await createSystem({ defaults: '0.4' });
+    return { system, app: await durable.start(system, { entities: [Parcel], workflows: [Pair], storage }) };
+  };
+  return simulateProcesses({ processes: { a } }, async (world) => {
+    await world.whenUp('a');
+    const id = await world.call('a', ({ app }) => app.workflows.begin(Pair, undefined));
+    onEvent = () => world.kill('a');
+    await world.call('a', ({ system }) => system.entity(Parcel, '').ask.ship(id)).catch(() => {});
+    // Only the second attempt is counted, and delays the next one.
+    await world.sleep(100).then(() => world.start('a').catch(() => {}));
+    await world.sleep(3_000);
+    onEvent = () => {};
+    await world.start('a');
+    await world.call('a', ({ app }) => app.workflows.send(Pair, id, 'next', 'delivered', { timeout: 30_000 }));
+    expect(await world.call('a', ({ app }) => app.workflows.result(Pair, id))).toEqual(['shipped', 'delivered']);
+  });
+});
+
+it('parks a run whose unchanged function returns early, and resumes it when a replay succeeds', () => {
+  let isLate = false;
+  const Offer = defineWorkflow(import.meta, 'W', async (flow) => !isLate && (await flow.waitFor('accepted')));
+  return simulateProcesses({ processes: { a: hostsUnder('0.4')(Offer) } }, async (world) => {
+    await world.whenUp('a');
+    const id = await world.call('a', (workflows) => workflows.begin('W', undefined));
+    const result = () => world.call('a', (workflows) => workflows.result('W', id).catch(({ cause }) => cause.code));
+    isLate = true;
+    await world.restart('a');
+    await world.call('a', (workflows) => workflows.send('W', id, 'accepted', 'yes'));
+    expect(await result()).toBe('TROUPE_WORKFLOW_NONDETERMINISTIC');
+    await world.sleep(5_000);
+    expect(await result()).toBe('TROUPE_WORKFLOW_NONDETERMINISTIC');
+    isLate = false;
+    await world.sleep(35_000);
+    expect(await result()).toBe('yes');
+  });
+});
+
+it.each([
+  ['0.4', 1],
+  ['0.3', 2],
+] as const)(
+  'under %s, a step starts %i times across SIGTERM without a cluster (finishesStepsOnStop)',
+  async (defaults, expected) => {
+    const [storage, starts] = [memoryStore(), [] as string[]];
+    const Mail = defineWorkflow(import.meta, 'W', (flow) =>
+      flow.step('s', ({ ctx }) => starts.push(flow.id) && ctx.sleep(1_800)),
+    );
+    const a = async () => await start(await createSystem({ defaults }), { workflows: [Mail], storage });
+    await simulateProcesses({ processes: { a } }, async (world) => {
+      await world.whenUp('a');
+      await world.call('a', beginAll);
+      await world.restart('a');
+      await world.call('a', results);
+      expect(starts).toHaveLength(expected * IDS.length);
+    });
+  },
+);
 
 it.each([
   ['0.4', 1],

@@ -93,6 +93,31 @@ describe.each(['ask', 'send'] as const)('a run that is deleted and begun again, 
   });
 });
 
+describe('a second run with the same id', () => {
+  type Ids = (attempt: StepAttempt) => readonly string[];
+  it.each<[string, Ids, Ids, number]>([
+    ['no id beside a uniqueKey', ({ uniqueKey }) => ['bonus', uniqueKey], ({ uniqueKey }) => [uniqueKey], 3],
+    ['no id that is undone with a uniqueKey', () => ['bonus'], ({ uniqueKey }) => [uniqueKey], 1],
+    ['only the id of the compensation', () => ['pay', 'bonus'], () => ['pay'], 3],
+    ['the ids that contain the key', ({ key }) => [`${key}/1`, `${key}/2`, 'bonus'], () => ['release'], 5],
+    ['an id that has its own undoing', () => ['pay-1'], () => ['refund-1'], 2],
+  ])('repeats %s', async (_what, ofStep, ofCompensation, applied) => {
+    const kit = await setUp(async (flow, fails: boolean) => {
+      const call = (kind: 'add' | 'subtract', n: number, idsOf: Ids) => async (attempt: StepAttempt) => {
+        for (const requestId of idsOf(attempt)) await attempt.ctx.entity(Sum, '').ask[kind](n, { requestId });
+      };
+      await flow.step('open', call('add', 1, ofStep), { compensate: call('subtract', 0, ofCompensation) });
+      if (fails) throw new StepRejection('not verified');
+    });
+    for (const fails of [true, false]) {
+      await kit.app.workflows.begin('W', fails, { id: 'r' });
+      await kit.system.advance(1_000);
+      await kit.app.workflows.delete('W', 'r');
+    }
+    expect(await kit.sum()).toBe(applied);
+  });
+});
+
 it("a deduplication id with a step's uniqueKey outlasts its window until the step has ended", async () => {
   const Emails = defineQueue<number>(import.meta, 'Emails');
   const repeats: boolean[] = [];
@@ -183,6 +208,102 @@ describe('the tell of a step', () => {
     kit.disk.brokenType = '';
     await kit.system.advance(60_000);
     expect(await kit.sum()).toBe(2);
+  });
+
+  it.each(['step', 'compensation'])(
+    'is applied by each attempt of a %s, also after retries of the run',
+    async (kind) => {
+      const fail = ({ ctx }: StepAttempt) => {
+        ctx.tell(Sum, '').add(1);
+        throw new Error('HTTP 503');
+      };
+      const twice = { retry: { attempts: 2 } };
+      const kit = await setUp(async (flow) => {
+        await flow.step('pay', kind === 'step' ? fail : () => {}, {
+          ...twice,
+          compensate: fail,
+          compensationRetry: twice.retry,
+        });
+        throw new StepRejection('out of stock');
+      });
+      const id = await kit.app.workflows.begin('W', 0);
+      for (const sum of [2, 4, 6]) {
+        await kit.system.advance(HOUR);
+        expect(await kit.sum()).toBe(sum);
+        expect(await kit.app.workflows.retry('W', id)).toBe(true);
+      }
+    },
+  );
+
+  it('does not hold its run if the entity is not started, and arrives in order when it is', async () => {
+    const workflows = [
+      define(async (flow) => {
+        await flow.step('first', async ({ ctx, heartbeat }) => {
+          ctx.tell(Sum, '').set(5);
+          await heartbeat('set');
+          ctx.tell(Sum, '').add(1);
+        });
+        await flow.step('second', ({ ctx }) => ctx.tell(Sum, '').add(10));
+        await flow.waitFor('started');
+        return await flow.step('read', ({ ctx }) => ctx.entity(Sum, '').ask.add(0));
+      }),
+    ];
+    const kit = await setUpApplication({ workflows });
+    const id = await kit.app.workflows.begin('W', 0);
+    await kit.system.advance(HOUR);
+    expect(await kit.app.workflows.get('W', id)).toMatchObject({ status: 'waiting' });
+    await kit.restart(0, { entities: [Sum], workflows });
+    await kit.app.workflows.send('W', id, 'started');
+    expect(await kit.app.workflows.result('W', id)).toBe(16);
+  });
+
+  it('to an entity that is never started is dropped with its run', async () => {
+    const kit = await setUpApplication({
+      workflows: [define((flow) => flow.step('s', ({ ctx }) => ctx.tell(Sum, '').add(1)))],
+    });
+    await kit.app.workflows.run('W', 0, { id: 'r' });
+    await kit.app.workflows.delete('W', 'r');
+    await kit.system.advance(48 * HOUR);
+    expect(kit.logged('dropped the tells')).toHaveLength(1);
+    expect(await kit.recordOf('workflow:W', 'r')).toBeUndefined();
+  });
+
+  it.each([
+    ['many tells', 1_100, 0, false],
+    ['large tells', 40, 100_000, false],
+    ['a checkpoint after each tell', 40, 100_000, true],
+    ['a restart', 40, 100_000, 'restart'],
+  ] as const)('reaches an entity that awaits its run once and in order, with %s', async (_what, count, bytes, mode) => {
+    const Upload = defineEntity(import.meta, 'Upload', {
+      init: () => ({ rows: [] as number[] }),
+      on: {
+        async process(): Promise<void> {
+          await kit.app.workflows.run('W', 0);
+          if (mode === 'restart') await hasRun.promise;
+        },
+        row: (state, [row]: [number, string]) => void state.rows.push(row),
+        rows: (state) => state.rows,
+      },
+    });
+    const report = async ({ ctx, heartbeat }: StepAttempt) => {
+      for (let row = 0; row < count; row++) {
+        ctx.tell(Upload, '').row([row, 'x'.repeat(bytes)]);
+        if (mode === true) await heartbeat(row);
+      }
+    };
+    const hasRun = Promise.withResolvers<void>();
+    const kit = await setUpApplication({
+      entities: [Upload],
+      workflows: [define((flow) => flow.step('import', report))],
+    });
+    const { ask } = kit.system.entity(Upload, '');
+    const processed = ask.process().catch((error: unknown) => error);
+    await kit.system.advance(4_000);
+    expect(await kit.app.workflows.list()).toMatchObject([{ status: 'completed' }]);
+    if (mode === 'restart') await Promise.all([kit.restart(), kit.system.advance(10_000)]);
+    else expect(await processed).toBeUndefined();
+    await kit.system.advance(120_000);
+    expect(await ask.rows()).toEqual(range(count).map(Number));
   });
 
   it('is logged if its handler throws, and does not prevent an erase', async () => {

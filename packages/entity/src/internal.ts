@@ -3,8 +3,11 @@ export {
   codeWaitsOf,
   detachBackground,
   epochOf,
+  forward,
   handlesMessage,
+  hasUnsentMessages,
   hasWaitedForHost,
+  hasWaitingMessages,
   internalSignalOf,
   isAbandoned,
   lastingWorkOf,
@@ -56,7 +59,7 @@ export {
   stagedMessages,
 } from './service/saved-entities.ts';
 export { readStates } from './service/saved-states.ts';
-export { askOrStage, followStaged, tellInTransaction } from './service/staged-messages.ts';
+export { askOrStage, cancelledSend, followStaged, tellInTransaction } from './service/staged-messages.ts';
 export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';
 export { classifyStates } from './service/stored-definitions.ts';

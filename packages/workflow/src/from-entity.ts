@@ -44,7 +44,8 @@ export function sendEvent(
   payload?: unknown,
 ): void {
   mustBeName('the name of an event', name);
-  tellReliably(ctx, refOf(ctx, workflow, id), 'event', { name, value: encode(`the event '${name}'`, payload) });
+  const [ref, value] = [refOf(ctx, workflow, id), encode(`the event '${name}'`, payload)];
+  tellReliably(ctx, ref, 'event', { name, value, sentAt: ctx.now() });
 }
 
 function refOf(ctx: EntityContext, workflow: AnyWorkflow, id: string): object {

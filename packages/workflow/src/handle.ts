@@ -3,7 +3,7 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
 import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
-import { askOrStage, followStaged, tellInTransaction } from '@troupe/entity/internal';
+import { askOrStage, cancelledSend, followStaged, tellInTransaction } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
@@ -33,6 +33,9 @@ import {
 } from './run-state.ts';
 import { repeatChecks } from './same-input.ts';
 import { OVERLAPS, type Schedule, type ScheduleInfo, type ScheduleProtocol, Schedules } from './schedules.ts';
+
+/** How long a read of a run waits for the events that have been committed for it, in milliseconds. */
+const CATCH_UP = 1_000;
 
 /** A workflow with this output, and any input. */
 export type WorkflowOf<Output> = Workflow<Parameters<AnyWorkflow['run']>[1], Output>;
@@ -226,7 +229,9 @@ export class Workflows extends EntityServiceHandle {
    */
   async terminate(workflow: AnyWorkflow | string, id: string, options: RequestOptions = {}): Promise<void> {
     const limits = limitsOf('workflows.terminate', options);
-    await this.#inOrder(workflow, id, limits, (ask) => ask.terminate(undefined, limits));
+    await this.#onRun(workflow, id, limits, () =>
+      this.#inOrder(workflow, id, limits, (ask) => ask.terminate(undefined, limits)),
+    );
   }
 
   /**
@@ -305,6 +310,7 @@ export class Workflows extends EntityServiceHandle {
     try {
       const { owner } = this.#lifetime.host;
       const tell = { type: typeOf(this.#nameOf(workflow)), key: id, kind: 'begin', payload };
+      if (transaction !== undefined && limits.signal?.aborted) throw cancelledSend('begin', limits.signal);
       if (transaction !== undefined) return await tellInTransaction(owner, transaction, tell).then(() => ({ id }));
       const start = { workflow: this.#nameOf(workflow), id, ...payload };
       const checks = options.id === undefined ? undefined : repeatChecks(start, (bytes) => this.#decode(bytes));
@@ -354,7 +360,7 @@ export class Workflows extends EntityServiceHandle {
     return earlier === undefined ? call(ask) : earlier.then(() => call(ask));
   }
 
-  /** Repeats a read that finds no run, because its begin may be staged. */
+  /** Repeats a call that finds no run, because its begin may be staged or in its inbox. */
   async #onRun<T>(
     workflow: AnyWorkflow | string,
     id: string,
@@ -364,8 +370,8 @@ export class Workflows extends EntityServiceHandle {
     try {
       return await call();
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_WORKFLOW_NOT_FOUND') || !(await this.#untilHandled(workflow, id, limits)))
-        throw error;
+      if (!isTroupeError(error, 'TROUPE_WORKFLOW_NOT_FOUND')) throw error;
+      await this.#untilHandled(workflow, id, limits);
       return await call();
     }
   }
@@ -373,19 +379,20 @@ export class Workflows extends EntityServiceHandle {
   async #stateOf(workflow: AnyWorkflow | string, id: string, limits: RequestOptions): Promise<RunState> {
     const { ask } = this.#ref(workflow, id);
     const state = await ask.get(undefined, limits);
-    return state.turns === 0 && (await this.#untilHandled(workflow, id, limits))
-      ? await ask.get(undefined, limits)
-      : state;
+    if (state.endedAt !== undefined) return state;
+    const timeout = Math.min(CATCH_UP, (limits.timeout ?? TIMEOUT_DEFAULT) / 2);
+    if (state.turns === 0) await this.#untilHandled(workflow, id, limits);
+    else await this.#untilHandled(workflow, id, { ...limits, timeout }).catch(() => {});
+    return await ask.get(undefined, limits);
   }
 
   async #untilHandled(
     workflow: AnyWorkflow | string,
     key: string,
     { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
-  ): Promise<boolean> {
+  ): Promise<void> {
     const run = { type: typeOf(this.#nameOf(workflow)), key };
-    const earlier = followStaged(this.#lifetime.host.owner, run, { timeout, ...(signal && { signal }) }, true);
-    return (await earlier?.then(() => true)) ?? false;
+    await followStaged(this.#lifetime.host.owner, run, { timeout, ...(signal && { signal }) }, true);
   }
 
   #schedules(workflow: AnyWorkflow | string): EntityRef<ScheduleProtocol>['ask'] {

@@ -82,6 +82,8 @@ export interface Pending {
   /** The attempts that have begun, including those that were interrupted. */
   starts: number;
   failures: number;
+  /** The attempts that ended before the run was retried. They keep the tells of later attempts distinct. */
+  earlierAttempts?: number;
   /** When the last attempt began, and under which epoch of the shard. */
   began?: readonly [at: number, epoch: number];
   /** See `AttemptProgress`. It is absent until a crash interrupts an attempt. Only release 0.2 reads `spent`. */
@@ -119,6 +121,10 @@ export interface RunState {
   startedAt: number;
   /** When a host first found its code too old for the history. */
   awaitsCodeSince?: number;
+  /** In a cluster, a hash of the last code that replayed the history. */
+  code?: string;
+  /** Set while the run is parked because that same code now returns early. A later replay may still succeed. */
+  isRechecked?: true;
   /** A random number for the unique keys of its steps. */
   nonce?: number | undefined;
   generation?: number | undefined;
@@ -196,8 +202,8 @@ export interface RunProtocol {
     readonly isDetached?: true;
     readonly schedule?: string;
   }): void;
-  /** With `input`, it begins the run if there is none. */
-  event(message: { readonly name: string; readonly value: Uint8Array; readonly input?: Uint8Array | undefined }): void;
+  /** With `input`, it begins the run if there is none. An entity sets `sentAt`. */
+  event(message: Readonly<{ name: string; value: Uint8Array; input?: Uint8Array | undefined; sentAt?: number }>): void;
   /** With `parent`, these apply only to that run's child. */
   cancel(parent: Parent | undefined): void;
   terminate(parent: Parent | undefined): void;

@@ -120,7 +120,8 @@ export const BEHAVIOURS = {
   },
   finishesStepsOnStop: {
     values: FROM_0_4,
-    current: 'A host of a cluster that stops gives its running workflow steps three quarters of its timeout to finish.',
+    current:
+      'A host of a cluster that stops, or any process on SIGTERM or SIGINT, gives its running workflow steps three quarters of its timeout to finish.',
     risk: 'A host that stops aborts its running workflow steps, which then start again.',
   },
   requiresOpenTransaction: {

@@ -2,6 +2,8 @@
 
 /** An extension of the main node. */
 export class DurableWork {
+  /** Set when a signal has begun to drain the system. */
+  isExiting = false;
   /** Makes SIGINT drain the system, because a sudden exit would count as a crash of the running jobs. */
   drainOnSigint: () => void = () => {};
 }

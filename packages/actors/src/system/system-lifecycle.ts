@@ -11,6 +11,7 @@ import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/dr
 import { isAbnormal, type StopReason } from '../lifecycle/reason.ts';
 import { supervisionPolicy } from '../supervision/policy.ts';
 import { Supervisor } from '../supervision/supervisor.ts';
+import { DurableWork } from './durable-work.ts';
 import type { SystemHost } from './system-host.ts';
 import { mustBeTimeout, SYSTEM_DEFAULTS, type SystemOptions } from './system-options.ts';
 
@@ -84,6 +85,7 @@ export class SystemLifecycle {
     const { waiting, total } = this.exitDrain;
     const { timers } = this.kernel;
     const until = timers.now() + total;
+    this.kernel.use(DurableWork).isExiting = true;
     return { drained: this.drainWithin(waiting, () => Math.max(0, until - timers.now())), limit: total };
   }
 

@@ -22,6 +22,8 @@ export class CallQueue {
   private blockedByHook = 0;
   /** The work that waits for the working state. */
   private queue: Fifo<Work> | undefined = undefined;
+  /** The calls that join the queue when the inbox's postponed messages have done so. */
+  private following: Work[] | undefined = undefined;
   private awaitsSlice = false;
   private wakeUps: WakeUps | undefined = undefined;
   /** A counted attempt, until its handler has finished. */
@@ -37,7 +39,7 @@ export class CallQueue {
   }
 
   get hasQueued(): boolean {
-    return this.queue !== undefined;
+    return this.queue !== undefined || this.following !== undefined;
   }
 
   add(work: Work): void {
@@ -74,6 +76,10 @@ export class CallQueue {
 
   /** Runs the queued work until a handler awaits. */
   drain(): void {
+    if (this.following !== undefined && !this.activation.contents.inbox?.isPostponed) {
+      for (const work of this.following) this.enqueue(work);
+      this.following = undefined;
+    }
     while (this.queue !== undefined && this.canWrite && !this.yieldsThread()) {
       const work = this.queue.shift();
       if (work === undefined) this.queue = undefined;
@@ -104,12 +110,12 @@ export class CallQueue {
 
   /** Refunds the counted attempt, and returns the calls that have not started, in order. */
   close(): Work[] {
-    const { attempt, queue, activation } = this;
-    this.queue = this.attempt = undefined;
+    const { attempt, queue, following = [], activation } = this;
+    this.queue = this.attempt = this.following = undefined;
     attempt?.refund(activation.contents, false);
     if (attempt !== undefined) activation.saveLater();
     const counted = attempt?.phase === 'saving' ? [attempt.work] : [];
-    return [...counted, ...(queue?.toArray() ?? []), ...this.incoming.splice(0)];
+    return [...counted, ...(queue?.toArray() ?? []), ...following, ...this.incoming.splice(0)];
   }
 
   /** Lets the deadlock detection see the asks that wait for the `activated` hook, and answers its probes. */
@@ -156,6 +162,8 @@ export class CallQueue {
       activation.read(work, kind, () => activation.surroundings.streams.open(activation, kind, handler, work));
     else if (handler?.mode === 'read')
       activation.read(work, kind, (ctx) => runOnCopy(kind, handler, ctx.own(payload), ctx));
+    else if (activation.contents.inbox?.isPostponed && activation.type.hooks.followsMessages?.(kind))
+      (this.following ??= []).push(work);
     else if (this.queue === undefined && this.canWrite) this.execute(work);
     else {
       this.enqueue(work);

@@ -44,9 +44,14 @@ export class CodeWaits {
     return this.isInCluster || this.kernel.use(Safeguards).has('waitsForCode');
   }
 
+  /** False once a report has shown that no other host can meet a need. */
+  mayMove(need: Need): boolean {
+    return this.isInCluster && this.answers.get(keyOf(need)) !== false;
+  }
+
   /** Whether a message waits for its handler. Under earlier defaults, it does so only while another host has one. */
   keepsMessage(need: Need): boolean {
-    return (this.isInCluster && this.answers.get(keyOf(need)) !== false) || isEnforced(this.kernel, 'waitsForCode');
+    return this.mayMove(need) || isEnforced(this.kernel, 'waitsForCode');
   }
 
   /** Resolves with whether the work is going to move. Never rejects. @param retryIn Set for saved work. */

@@ -249,7 +249,7 @@ export class Contents {
     const [, reply, , , earlier, erased, first] = request;
     if (first !== undefined && first[0] === step?.[0] && first[1] !== step[1]) {
       // An earlier run had the same id. If its step was undone, the reply describes an effect that no longer exists.
-      if (this.requests?.wasCompensated(first)) return undefined;
+      if (this.requests?.wasCompensated(requestId, first)) return undefined;
       const text =
         "a step reused the requestId of an earlier run with the same id; pass the step's uniqueKey to apply the call in each run";
       this.activation.log.warn({ kind, requestId }, text);

@@ -5,10 +5,12 @@ import type { StepId } from '../data/record.ts';
 import type { BackgroundContext, EntityContext } from '../definition/context.ts';
 import { MESSAGE_BYTES_MAX } from '../delivery/outgoing.ts';
 import type { OutputGate } from '../delivery/output-gate.ts';
-import { StepCalls } from '../delivery/step-calls.ts';
+import { untilTaken } from '../delivery/staged-tells.ts';
+import { forwardTells, StepCalls } from '../delivery/step-calls.ts';
 import { post } from '../delivery/tells.ts';
 import { entityError } from '../errors.ts';
 import { nameIn } from '../namespaces.ts';
+import type { Request } from '../routing/router.ts';
 import type { CallContext } from './call-context.ts';
 import type { CodeWaits } from './code-waits.ts';
 import type { LastingWork } from './lasting-work.ts';
@@ -30,12 +32,26 @@ export function servedSince(ctx: BackgroundContext): number {
 /** Whether a handler runs for a reliable message, so that no caller would get its error. */
 export const handlesMessage = (ctx: EntityContext): boolean => gateOf(ctx).isMessage;
 
-/** Makes background work the attempt of a workflow's step. Its entity must answer `mayRepeat(step)`. */
+/** Makes background work the attempt of a workflow's step. Its entity must answer `mayRepeat` and `forward`. */
 export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: StepCalls['attempt']): StepCalls =>
   (gateOf(ctx).step = new StepCalls(gateOf(ctx), step, attempt));
 
 /** Whether one of the code's calls has waited for an absent host. */
 export const hasWaitedForHost = (ctx: BackgroundContext): boolean => gateOf(ctx).hasWaitedForHost;
+
+/** Handles `forward`, with which a step hands tells over to its run. @throws TROUPE_ENTITY_TOO_LARGE */
+export const forward = (ctx: EntityContext, tells: readonly Request[]): void => forwardTells(gateOf(ctx), tells);
+
+/** Whether the outbox has a message that its receiver has not confirmed. */
+export const hasUnsentMessages = (ctx: EntityContext): boolean =>
+  gateOf(ctx).activation.contents.outbox?.isEmpty === false;
+
+/** Resolves with whether committed messages wait in the staging table, or in the inbox behind the running handler. */
+export async function hasWaitingMessages(ctx: EntityContext): Promise<boolean> {
+  const { activation, isMessage } = gateOf(ctx);
+  const isClear = await untilTaken(activation.kernel, activation.id, 0)?.catch(() => false);
+  return isClear === false || (activation.contents.inbox?.length ?? 0) > (isMessage ? 1 : 0);
+}
 
 /** Returns the name of the service that hosts an entity, and the definitions that it runs by their stored names. */
 export function serviceOf(ctx: BackgroundContext): {

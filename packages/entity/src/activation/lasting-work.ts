@@ -42,9 +42,10 @@ export class LastingWork {
     return isDone();
   }
 
-  /** Gives the work on this node `timeout` to finish, and then interrupts it. */
+  /** Gives the work that is now running on this node `timeout` to finish, and then interrupts it. */
   async end(timeout: number): Promise<void> {
-    if (timeout > 0) await until(this.kernel, timeout, () => this.isIdle, POLL);
+    const begun = [...this.running];
+    if (timeout > 0) await until(this.kernel, timeout, () => begun.every(({ isAbandoned }) => isAbandoned), POLL);
     if (this.isIdle) return;
     await within(this.kernel, NOTICE_TIMEOUT, Promise.all(Array.from(this.running, (work) => work.interrupt())));
   }

@@ -61,7 +61,11 @@ export type OutboxRow = readonly [
   serial: number,
   payload: Uint8Array,
   context: MessageContext | undefined,
+  stepCall?: StepCall,
 ];
+
+/** Identifies a tell that a step has handed over to its run. */
+export type StepCall = readonly [requestId: string, step: StepId];
 
 /** A message in an inbox. `from` is the sender's `type/key`, or empty. `attempts` counts those that were interrupted. */
 export type InboxRow = readonly [

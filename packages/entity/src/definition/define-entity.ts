@@ -35,6 +35,8 @@ export interface EntityHooks<S> {
   releasing?(state: S, ctx: EntityContext<S>, reason: PassivationReason): void;
   /** @internal Whether a stream yields nothing before a save that is certain to come. Opening it then needs no check of the epoch. */
   awaitsSave?(saved: S, stream: string): boolean;
+  /** @internal Whether the calls of a handler wait for the messages that have been postponed. */
+  followsMessages?(kind: string): boolean;
   /** @internal Returns the lowest version that can read this state, so that a rollback blocks as few entities as possible. */
   versionOf?(state: S): number;
   /** @internal Returns the label under which `readStates` finds the entity. */
@@ -242,7 +244,7 @@ export function defineEntityIn<S, On extends Record<string, EntityHandler<S, E>>
     'passivated',
     ...(namespace === 'entity'
       ? []
-      : ['releasing', 'awaitsSave', 'versionOf', 'indexOf', 'orderOf', 'requestScope', 'addsWork']),
+      : ['releasing', 'awaitsSave', 'followsMessages', 'versionOf', 'indexOf', 'orderOf', 'requestScope', 'addsWork']),
   ]);
   if (!Object.values(hooks).every((hook) => hook === undefined || typeof hook === 'function'))
     throw invalid('hooks to be an object of functions');

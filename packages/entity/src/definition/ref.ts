@@ -219,8 +219,11 @@ function requestIdOf({ requestId }: EntityAskOptions = {}): string | undefined {
 
 /** Adds what the entity must know about a request id: its step or job, the call that it follows, or that it is a compensation's. */
 function withOrigin({ kernel, owner }: EntityAddress, options: EntityAskOptions | undefined, plain: Request): Request {
+  const gate = callerGate(options?.signal, owner);
+  // The call of a step follows the tells that are in the outbox of its run.
+  if (gate?.step !== undefined) gate.activation.contents.outbox?.resendTo(`${plain.type}/${plain.key}`);
   if (options?.requestId === undefined) return plain;
-  const { step, job } = callerGate(options.signal, owner) ?? {};
+  const { step, job } = gate ?? {};
   const request = step?.identify(plain) ?? (job ? identifyJob(kernel, job, options.requestId, plain) : plain);
   const after = (options as { readonly [AFTER]?: Predecessor })[AFTER];
   if (after !== undefined) return { ...request, origin: originAfter(request.origin, after) };

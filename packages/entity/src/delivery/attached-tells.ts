@@ -6,11 +6,17 @@
 import type { MessageContext } from '@troupe/actors';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { type Attachments, PART_BYTES } from '../data/attachments.ts';
-import { escapeId, type OutboxRange, pack, unescapeId, unpack } from '../data/record.ts';
+import { escapeId, type OutboxRange, pack, type StepCall, unescapeId, unpack } from '../data/record.ts';
 import { shardOfId } from '../routing/placement.ts';
 import { Outgoing } from './outgoing.ts';
 
-type Row = readonly [to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined];
+type Row = readonly [
+  to: string,
+  kind: string,
+  payload: Uint8Array,
+  context: MessageContext | undefined,
+  stepCall?: StepCall,
+];
 
 /** The most bytes of staged rows in one save. The tells of a handler that has more are stored, and then staged in parts. */
 export const STAGED_BYTES_MAX: Threshold = threshold('entity.attached-tells.stagedBytesMax', 2 ** 22, [256, 1_024]);
@@ -38,7 +44,8 @@ export class AttachedTells {
     const messages = [...Map.groupBy(byReceiver, ({ to }) => shardOfId(to)).values()].flat();
     let bytes = 0;
     const parts = [...Map.groupBy(messages, ({ size }) => Math.floor((bytes += size) / PART_BYTES.value)).values()];
-    const rowOf = ({ to, kind, payload, context }: Outgoing): Row => [escapeId(to), kind, payload, context];
+    const rowOf = ({ to, kind, payload, context, stepCall }: Outgoing): Row =>
+      stepCall ? [escapeId(to), kind, payload, context, stepCall] : [escapeId(to), kind, payload, context];
     const id = await this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
     for (const [index, message] of messages.entries()) message.position = [id, index];
     return messages.concat(staged);
@@ -51,8 +58,8 @@ export class AttachedTells {
       for await (const part of this.attachments.read(id)) for (const row of unpack(part) as Row[]) rows.push(row);
       for (const [, first, count, epoch, serial] of some)
         for (let offset = 0; offset < count; offset++) {
-          const [to, kind, payload, context] = rows[first + offset] as Row;
-          const message = new Outgoing(unescapeId(to), kind, payload, context);
+          const [to, kind, payload, context, stepCall] = rows[first + offset] as Row;
+          const message = new Outgoing(unescapeId(to), kind, payload, context, stepCall);
           message.sequence = [epoch, serial + offset];
           message.position = [id, first + offset];
           messages.push(message);

@@ -90,6 +90,16 @@ export class Inbox {
     return this.messages.length === 0 && !this.setAside?.count;
   }
 
+  /** The number of messages, including the one whose handler is running. */
+  get length(): number {
+    return this.messages.length;
+  }
+
+  /** Whether a message waits without a turn, for example after a crash, so that a new call would overtake it. */
+  get isPostponed(): boolean {
+    return this.turns < this.messages.length;
+  }
+
   /** The number of set-aside messages, except for the one whose handler is running again. */
   get setAsideCount(): number {
     return (this.setAside?.count ?? 0) - (this.isRetrying ? 1 : 0);

@@ -12,19 +12,20 @@
 
 import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
-import { assert } from '@troupe/protocol';
+import { assert, isTroupeError } from '@troupe/protocol';
 import { pauseAfter, threshold } from '@troupe/protocol/internal';
-import { compareSequences, type Extras, type OutboxRow } from '../data/record.ts';
+import { compareSequences, type Extras, type OutboxRow, type StepCall } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
 import type { Delivery } from '../routing/protocol.ts';
-import { routerFor } from '../routing/router.ts';
+import { type Request, routerFor } from '../routing/router.ts';
 import { Progress } from '../waiting.ts';
 import { AttachedTells, STAGED_BYTES_MAX } from './attached-tells.ts';
 import { HeldReplies } from './held-replies.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
+import { originAfter, type Predecessor } from './request-order.ts';
 import { isStaged, StagedTells, untilRowsTaken } from './staged-tells.ts';
 import { Fifo } from './work.ts';
 
@@ -38,6 +39,8 @@ const BACKPRESSURE = { bytes: threshold('entity.outbox.backpressureBytes', 2 ** 
 const RETRY = { min: 50, max: 30_000 } as const;
 /** How long after a save pending messages are resumed, if the entity is lost in the meantime. */
 export const RECOVERY_DELAY = 2_000;
+/** About ten minutes of retries. */
+const UNLISTED_FAILURES_MAX = 30;
 const DELIVERY_TIMEOUT = 60_000;
 const STALE = 'The receiver has seen higher epochs from this shard. Check whether the store was replaced.';
 
@@ -164,14 +167,24 @@ export class Outbox {
       for (const message of upTo(last)) if (message.status === 'waiting') this.send(message);
   }
 
+  /** Resends the waiting tells of steps to one receiver, so that the next call follows them. Returns the last one. */
+  resendTo(id: string): Predecessor | undefined {
+    const last = this.tails.get(id);
+    if (last?.status === 'waiting')
+      for (const message of upTo(last)) if (message.status === 'waiting') this.send(message);
+    return last?.stepCall && [last.kind, last.stepCall[0]];
+  }
+
   /** Adds the stored form. It moves `retryAt` rarely, because each move changes the store's index. */
   writeTo(extras: Extras, now: number): void {
     const attached = this.attachedTells?.ranges();
     if (this.isEmpty) return;
     if (!this.isRetryPending && this.retryAt < now + RECOVERY_DELAY / 2) this.retryAt = now + RECOVERY_DELAY;
     const messages: OutboxRow[] = [];
-    for (const { to, kind, sequence, payload, context } of this.inRecord)
-      messages.push([to, kind, sequence[0], sequence[1], payload, context]);
+    for (const { to, kind, sequence, payload, context, stepCall } of this.inRecord) {
+      const row = [to, kind, sequence[0], sequence[1], payload, context] as const;
+      messages.push(stepCall ? [...row, stepCall] : row);
+    }
     const stored = { retryAt: this.retryAt, failures: this.failures, messages };
     extras.outbox = attached?.length ? { ...stored, attached } : stored;
   }
@@ -212,7 +225,8 @@ export class Outbox {
     this.inFlight.messages++;
     this.inFlight.bytes += message.size;
     const request = { type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT };
-    const deliver = (): Promise<{ value: unknown }> => routerFor(kernel, type).call(request);
+    const deliver = (): Promise<{ value: unknown }> =>
+      routerFor(kernel, type).call(message.stepCall ? asStepTell(request, message, message.stepCall) : request);
     const delayed = untilRowsTaken(this.activation, to, RECOVERY_DELAY)?.then((areTaken) =>
       areTaken && !this.activation.isClosed ? deliver() : { value: 'retry' },
     );
@@ -268,7 +282,9 @@ export class Outbox {
 
   private onReceipt(message: Outgoing, receipt: unknown, err: unknown): void {
     const { activation } = this;
-    if (receipt === 'accepted') {
+    const isDropped = message.stepCall !== undefined && this.hasNoReceiver(err);
+    if (isDropped) activation.log.error({ to: message.to, err }, 'dropped the tells of a deleted run');
+    if (receipt === 'accepted' || isDropped) {
       this.remove(message);
       this.replies?.onAccepted();
       assert(!this.isEmpty || !this.replies?.isHolding, 'an empty outbox to hold no reply');
@@ -284,6 +300,12 @@ export class Outbox {
       if (err !== undefined || !isStaged(activation, activation.id, message.to)) this.replies?.giveUp();
       if (!this.isRetryPending) this.retryLater(message, err);
     }
+  }
+
+  /** A step may tell an optional entity. Such tells must not keep every run in the store permanently. */
+  private hasNoReceiver(err: unknown): boolean {
+    const isGone = this.activation.contents.isBlank && this.failures >= UNLISTED_FAILURES_MAX;
+    return isGone && isTroupeError(err, 'TROUPE_ENTITY_NOT_STARTED');
   }
 
   private renumber(stale: Outgoing): void {
@@ -312,10 +334,18 @@ export class Outbox {
   }
 }
 
-function fromRow([to, kind, epoch, serial, payload, context]: OutboxRow): Outgoing {
-  const message = new Outgoing(to, kind, payload, context);
+function fromRow([to, kind, epoch, serial, payload, context, stepCall]: OutboxRow): Outgoing {
+  const message = new Outgoing(to, kind, payload, context, stepCall);
   message.sequence = [epoch, serial];
   return message;
+}
+
+/** The step may have sent the tell already, so the receiver recognizes it by its request id. */
+function asStepTell(request: Request, { previous }: Outgoing, [requestId, step]: StepCall): Request {
+  const { from, kind, payload, context } = request.payload as Delivery;
+  const own = { chain: undefined, context: undefined, step };
+  const origin = previous?.stepCall ? originAfter(own, [previous.kind, previous.stepCall[0]]) : own;
+  return { ...request, payload: { op: 'send', from, kind, payload, context }, requestId, origin };
 }
 
 /** Returns the messages to one receiver that end with `last`, oldest first. */

@@ -1,7 +1,7 @@
 /** A tell from one entity to another, and the limits on the tells of one handler. */
 
 import type { MessageContext } from '@troupe/actors';
-import type { Sequence } from '../data/record.ts';
+import type { Sequence, StepCall } from '../data/record.ts';
 
 /** The most bytes in one payload, and in the tells of one handler, that are kept in the sender's record. */
 export const MESSAGE_BYTES_MAX = 2 ** 19;
@@ -15,6 +15,7 @@ export class Outgoing {
   readonly kind: string;
   readonly payload: Uint8Array;
   readonly context: MessageContext | undefined;
+  readonly stepCall: StepCall | undefined;
   readonly size: number;
   sequence: Sequence = UNNUMBERED;
   /** A message that is `staging` is never sent. A later save moves it to the staging table. */
@@ -29,12 +30,13 @@ export class Outgoing {
   /** Where it is stored, unless that is the record. */
   position: readonly [attachment: string, index: number] | undefined = undefined;
 
-  constructor(to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined) {
+  constructor(to: string, kind: string, payload: Uint8Array, context: MessageContext | undefined, stepCall?: StepCall) {
     this.to = to;
     this.kind = kind;
     this.payload = payload;
     this.context = context;
-    this.size = messageSize(to, kind, payload, context);
+    this.stepCall = stepCall;
+    this.size = messageSize(to, kind, payload, context) + (stepCall ? JSON.stringify(stepCall).length : 0);
   }
 }
 

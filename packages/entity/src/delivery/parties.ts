@@ -47,6 +47,7 @@ export interface Sender extends Party {
     readonly outbox: Outbox | undefined;
     readonly attachments: Attachments;
     readonly canAttach: boolean;
+    readonly isBlank: boolean;
   };
   saveLater(): void;
 }

@@ -143,8 +143,8 @@ export class RequestArchive {
     return undefined;
   }
 
-  some(matches: (row: Request) => boolean): boolean {
-    return this.pages.some((page) => rowsOf(page).values().some(matches));
+  filter(matches: (row: Request) => boolean): Request[] {
+    return this.pages.flatMap((page) => [...rowsOf(page).values().filter(matches)]);
   }
 
   /** Returns the oldest page if only its steps keep it from expiring. `release` lets `trim` drop it. */

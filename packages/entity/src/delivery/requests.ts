@@ -15,9 +15,10 @@
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { PackedRows } from '../data/packed-rows.ts';
-import type { Extras, Request, StepId } from '../data/record.ts';
+import { type Extras, type Request, type StepId, unescapeId } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
+import { splitId } from '../routing/placement.ts';
 import { isEnforced } from '../safeguards.ts';
 import { findUnfinished, isOfJob } from './job-calls.ts';
 import { RECOVERY_DELAY } from './outbox.ts';
@@ -41,6 +42,8 @@ const WITHOUT_ATTACHMENTS = 8_192;
 const IF_UNDECLARED = 1_472;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
+/** Matches the ids that no later run repeats: those that contain a `uniqueKey`, and those of tells. */
+const UNIQUE = /-8[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}|^[\w-]{43}\/\d+$/;
 
 /** The expired ids of jobs wait until there are this many, so that a queue gets few calls. */
 const JOBS_PER_CHECK = 32;
@@ -99,11 +102,16 @@ export class Requests {
     return new Set([...ofSteps, ...ofJobs]);
   }
 
-  /** Whether the compensation of a step has called this entity. */
-  wasCompensated([entity, run, name]: StepId): boolean {
-    const isUndo = ({ 6: step }: Request): boolean =>
-      step?.[3] === 'compensation' && step[0] === entity && step[1] === run && step[2] === name;
-    return this.recent.values().some(isUndo) || this.archive?.some(isUndo) === true;
+  /** Whether the compensation of a step has undone its call with this id. */
+  wasCompensated(id: string, [entity, run, name]: StepId): boolean {
+    const isOwn = ({ 6: step }: Request): boolean => step?.[0] === entity && step[2] === name;
+    const rows = [...this.recent.values().filter(isOwn), ...(this.archive?.filter(isOwn) ?? [])];
+    const undoing = rows.filter(({ 6: step }) => step?.[3] === 'compensation' && step[1] === run);
+    // The `key` of a step begins with the type of its run, and pairs the step with its compensation.
+    if (undoing.some(([each]) => each === id || id.includes(`${splitId(unescapeId(entity)).type}/`))) return true;
+    // Release 0.5 promises this for pairs such as 'pay-1' and 'refund-1'.
+    const count = (some: Request[]): number => new Set(some.flatMap(([each]) => (UNIQUE.test(each) ? [] : each))).size;
+    return undoing.length > 0 && count(undoing) >= count(rows.filter(({ 6: step }) => step?.[3] === 'step'));
   }
 
   loadArchive(pages: NonNullable<Extras['archive']>): Promise<void> {

@@ -22,9 +22,14 @@ export const isStaged = (entity: Sender | Receiver, from: string, to: string): b
 /** Keeps new work that cannot be staged behind its receiver's rows. Resolves with whether they were taken in time. */
 export function untilRowsTaken(sender: Sender, to: string, timeout: number): Promise<unknown> | undefined {
   if (!isNewWork(sender, sender.id, to) || isStaged(sender, sender.id, to)) return undefined;
+  return untilTaken(sender.kernel, to, timeout);
+}
+
+export function untilTaken(kernel: Sender['kernel'], to: string, timeout: number): Promise<unknown> | undefined {
+  if (partOf(kernel, StagingLink, namespaceOf(to)).target === undefined) return undefined;
   const { type, key } = splitId(to);
   const request = { op: 'entity-staging', method: 'untilTaken', args: [type, key, timeout] } as const;
-  return channelOf<typeof request>(sender.kernel, namespaceOf(to)).call(0, request);
+  return channelOf<typeof request>(kernel, namespaceOf(to)).call(0, request);
 }
 
 export class StagedTells {

@@ -4,25 +4,32 @@
  *
  * A step's `ctx.tell` is sent immediately, as a durable send, and the step's outcome waits until it is saved. Its request
  * id is derived from the message, so an attempt that is repeated after a crash does not apply it again. Each names
- * the unsaved tell before it, so that it cannot overtake one that must be resent.
+ * the unsaved tell before it, so that it cannot overtake one that must be resent. If a receiver may never save a tell,
+ * the step hands it over to the outbox of its run, which resends it with the same id.
  */
 
 import { hash } from 'node:crypto';
 import type { BareKernel, EntityAddress } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
-import { nextPause } from '@troupe/protocol/internal';
+import { isTransient, nextPause } from '@troupe/protocol/internal';
 import { escapeId, type StepId, unescapeId } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { splitId } from '../routing/placement.ts';
-import type { DurableSend } from '../routing/protocol.ts';
+import type { DurableSend, Take } from '../routing/protocol.ts';
 import { type Request, routerFor } from '../routing/router.ts';
-import { sleep } from '../waiting.ts';
-import { ATTACHED_MAX } from './outgoing.ts';
+import type { EntityId } from '../store/entity-store.ts';
+import { sleep, within } from '../waiting.ts';
+import { ATTACHED_MAX, MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
 import { callerGate, type OutputGate } from './output-gate.ts';
-import { originAfter } from './request-order.ts';
+import { originAfter, type Predecessor } from './request-order.ts';
+import { postMessage } from './tells.ts';
 
 /** The bounds on the delay before a tell is resent, in milliseconds. */
 const RETRY = { min: 50, max: 30_000 } as const;
+/** How long a step waits for a receiver that is busy, and for one that is unavailable, in milliseconds. */
+const WAIT = { busy: 1_000, unavailable: 600_000 } as const;
+/** An entity answers this without waiting for its running handler. */
+const PING: Take = { op: 'take', ids: [], until: 'saved', isRepeated: false };
 /** A step whose run does not answer within this many milliseconds keeps its ids. */
 const CHECK_TIMEOUT = 2_000;
 
@@ -35,11 +42,13 @@ interface Attempt {
 export class StepCalls {
   readonly step: StepId;
   readonly attempt: Attempt;
+  /** The attempts that ended before the run was retried. */
+  earlierAttempts = 0;
   private readonly gate: OutputGate;
   /** The hash of the last checkpoint. An attempt that resumes from it repeats only the tells that followed it. */
   private checkpoint = '';
   /** The last unsaved tell to each `type/key`. */
-  private readonly latest = new Map<string, Request>();
+  private readonly latest = new Map<string, Predecessor>();
   /** The tells that are not known to be saved, in order. Each promise resolves with the error of its last send. */
   private readonly unsaved = new Map<Request, Promise<unknown>>();
   /** How often each message has been sent, by its hash. */
@@ -74,7 +83,7 @@ export class StepCalls {
     }
     const parts = [
       this.attempt.uniqueKey,
-      this.attempt.attempt,
+      this.earlierAttempts + this.attempt.attempt,
       this.checkpoint,
       type,
       key,
@@ -92,34 +101,79 @@ export class StepCalls {
     return true;
   }
 
-  /** Resolves when all tells are saved. @throws (rejects) TROUPE_REVOKED if the step is abandoned first */
+  /** Resolves when the receivers or the run have saved all tells. @throws (rejects) TROUPE_REVOKED if the step is abandoned */
   async flush(): Promise<void> {
     const { gate, unsaved } = this;
+    const { kernel, contents, log } = gate.activation;
+    const deadline = kernel.timers.now() + WAIT.unavailable;
+    const isOverdue = (): boolean => kernel.timers.now() >= deadline;
+    const behind = unsaved.keys().find(({ type, key }) => contents.outbox?.hasMessagesFor(`${type}/${key}`));
+    if (behind !== undefined) await routerFor(kernel, behind.type).room(behind.type, behind.key);
+    if (behind !== undefined && (await this.handOver())) return;
     for (let delay: number = RETRY.min; unsaved.size > 0; delay = nextPause(RETRY, delay)) {
-      const err = (await Promise.all(unsaved.values())).find(Boolean);
+      let isAnswered = false;
+      const errors = Promise.all(unsaved.values()).finally(() => (isAnswered = true));
+      while (await within(kernel, WAIT.busy, errors).then(() => !isAnswered && !gate.isAbandoned))
+        if ((isOverdue() || (await this.isBusy())) && (await this.handOver())) return;
+      const err = (await errors).find(Boolean);
       if (err === undefined) return;
-      gate.activation.log.warn({ err }, 'a tell of a step could not be saved, and will be resent');
-      await sleep(gate.activation.kernel, delay);
+      log.warn({ err }, 'a tell of a step could not be saved, and will be resent');
+      if ((isOverdue() || !isTransient(err)) && (await this.handOver())) return;
+      await sleep(kernel, delay);
       gate.mustNotBeRevoked();
       this.latest.clear();
       for (const request of unsaved.keys()) this.send(request);
     }
   }
 
+  /** Whether a receiver answers but accepts no tell. Its inbox is then full, and its handler may be waiting for this run. */
+  private async isBusy(): Promise<boolean> {
+    const [first] = this.unsaved.keys();
+    return first !== undefined && (await this.succeeds(first, null, PING, WAIT.busy)) && this.unsaved.has(first);
+  }
+
+  /** Resolves with whether the run has saved the tells. */
+  private async handOver(): Promise<boolean> {
+    const { kernel, id } = this.gate.activation;
+    const tells = [...this.unsaved.keys()];
+    if (this.gate.isAbandoned || !clusterSupports(kernel, '0.6')) return false;
+    if (!(await this.succeeds(splitId(id), 'forward', tells, Infinity))) return false;
+    for (const tell of tells) this.unsaved.delete(tell);
+    return true;
+  }
+
+  private async succeeds({ type, key }: EntityId, kind: string | null, payload: unknown, timeout: number) {
+    const request = { type, key, kind, payload, requestId: undefined, timeout };
+    const call = routerFor(this.gate.activation.kernel, type).call(request);
+    return (await call.catch(() => undefined)) !== undefined;
+  }
+
   private send(request: Request): void {
     const receiver = `${request.type}/${request.key}`;
-    const previous = this.latest.get(receiver);
-    this.latest.set(receiver, request);
-    let { origin } = request;
-    if (previous !== undefined)
-      origin = originAfter(origin, [(previous.payload as DurableSend).kind, previous.requestId as string]);
+    const previous = this.latest.get(receiver) ?? this.gate.activation.contents.outbox?.resendTo(receiver);
+    const own: Predecessor = [(request.payload as DurableSend).kind, request.requestId as string];
+    this.latest.set(receiver, own);
+    const origin = previous === undefined ? request.origin : originAfter(request.origin, previous);
     const call = routerFor(this.gate.activation.kernel, request.type).call({ ...request, origin });
     const onSaved = (): void => {
       this.unsaved.delete(request);
-      if (this.latest.get(receiver) === request) this.latest.delete(receiver);
+      if (this.latest.get(receiver) === own) this.latest.delete(receiver);
     };
     const failure = call.then(onSaved).catch((error: unknown) => error);
     this.unsaved.set(request, failure);
+  }
+}
+
+/** Adds the tells that a step has handed over to the outbox of its run. @throws TROUPE_ENTITY_TOO_LARGE */
+export function forwardTells(gate: OutputGate, tells: readonly Request[]): void {
+  const { canAttach, outbox } = gate.activation.contents;
+  // A large record would make the run's handlers wait for the receiver.
+  gate.needsAttachment = canAttach && tells.length > 0 && (outbox?.bytes ?? 0) >= MESSAGE_BYTES_MAX / 4;
+  for (const { type, key, payload, requestId, origin } of tells) {
+    const { kind, payload: bytes, context } = payload as DurableSend;
+    const stepCall = [requestId as string, origin?.step as StepId] as const;
+    const problem = postMessage(gate, new Outgoing(`${type}/${key}`, kind, bytes, context, stepCall));
+    if (problem !== undefined) throw problem;
   }
 }
 

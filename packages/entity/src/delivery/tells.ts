@@ -26,7 +26,7 @@ export function post(
   value: unknown,
   bytesMax: number,
 ): unknown {
-  const { surroundings, contents, id } = gate.activation;
+  const { surroundings, id } = gate.activation;
   if (
     surroundings.lacksStoreId &&
     namespaceOf(definition.name) !== namespaceOf(id) &&
@@ -43,10 +43,16 @@ export function post(
   } catch (error) {
     return error;
   }
-  const message = new Outgoing(`${definition.name}/${key}`, kind, payload, kernel.current.interceptor?.capture());
+  const context = kernel.current.interceptor?.capture();
+  return postMessage(gate, new Outgoing(`${definition.name}/${key}`, kind, payload, context));
+}
+
+/** Like `post`, for a tell that is already encoded. */
+export function postMessage(gate: OutputGate, message: Outgoing): Error | undefined {
+  const { contents } = gate.activation;
   const bytes = gate.messageBytes + message.size;
   const index = gate.messages?.length ?? 0;
-  if (bytes > HANDLER_MESSAGE_BYTES_MAX || payload.length > MESSAGE_BYTES_MAX) {
+  if (bytes > HANDLER_MESSAGE_BYTES_MAX || message.payload.length > MESSAGE_BYTES_MAX) {
     if (!contents.canAttach) return needsAnyType(gate);
     if (bytes > ATTACHED_MAX.bytes || index >= ATTACHED_MAX.messages) return tooManyTells(gate);
     gate.needsAttachment = true;

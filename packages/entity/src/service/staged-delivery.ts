@@ -5,19 +5,36 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
+import { threshold } from '@troupe/protocol/internal';
 import { messageOfStaged, type StagedMessage } from '../data/staged-message.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
 import type { Take } from '../routing/protocol.ts';
 import { type Relayed, readRelay, relayOf } from '../sharding/legacy/relay.ts';
 import type { OpenEntityStore } from '../store/entity-store.ts';
-import type { StagedId } from '../store/postgres-staging.ts';
+import type { StagedId, StagedRow } from '../store/postgres-staging.ts';
 import { stagedRowsOf } from '../store/restored-staging.ts';
+import { within } from '../waiting.ts';
 import { askEntity, orderHookOf } from './intake.ts';
 import { decodeOn } from './service-handle.ts';
 
 /** The messages of one entity. */
 type Group = { readonly id: StagedId; readonly message: StagedMessage }[];
+type Entry = { readonly key: string; readonly ids: readonly StagedId[] };
+
+/** The entities that take their messages in one order. A blocked lane is read again by the next pass. */
+interface Lane {
+  readonly left: Entry[];
+  isBlocked: boolean;
+  done?: Promise<void>;
+}
+
+/** With this many entities in lanes, no further rows are read until the lanes have ended. */
+const QUEUED_MAX = threshold('entity.staged-delivery.queuedMax', 65_536, [1, 2, 5]);
+/** How long a pass waits for the lanes, in milliseconds. The next query must name all their rows. */
+const LANE_WAIT = { min: 50, perEntity: 1 / 32 } as const;
+
+const positionsOf = ({ ids }: Entry): string[] => ids.map(([position]) => position);
 
 export class StagedDelivery {
   private readonly kernel: BareKernel;
@@ -27,6 +44,11 @@ export class StagedDelivery {
   private retired: Relayed | undefined = undefined;
   /** Whether an earlier request, perhaps of another process, may have ended its receiver's thread. */
   private isRepeated = true;
+  /** They outlast a pass, so that the next one can read the later rows. */
+  private readonly lanes = new Map<string, Lane>();
+  /** The entries of all lanes, by key. */
+  private readonly queued = new Map<string, Entry>();
+  private readonly errors: unknown[] = [];
 
   constructor(kernel: BareKernel, store: OpenEntityStore, type: string) {
     this.kernel = kernel;
@@ -43,58 +65,88 @@ export class StagedDelivery {
   }
 
   /**
-   * Delivers pages while `onPage` returns true. An entity that takes nothing holds up only the messages that must follow
-   * its own. Resolves with whether none is left, or rejects with the first error at the end.
+   * Delivers pages while `onPage` returns true. An entity that takes nothing, or a long lane, holds up only the messages
+   * that must follow its own. Resolves with whether none is left, or rejects with the first error at the end.
    */
   async run(onPage: (hasProgress: boolean) => boolean): Promise<boolean> {
-    const { kernel, store, type } = this;
+    const { kernel, store, type, lanes, queued } = this;
     const [rows, { ids: forwarded, receivers }] = [stagedRowsOf(store), await this.relayed()];
     if (namespaceOf(type) === 'queue' && store.staging !== undefined) {
       if (receivers.length === 0) await store.staging.adopt(type, forwarded);
       return onPage(receivers.length === 0);
     }
+    for (const [name, { left, isBlocked }] of lanes)
+      if (isBlocked && lanes.delete(name)) for (const { key } of left) queued.delete(key);
     const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, namespaceOf(type), bytes);
-    const orderOf = ([first]: Group) => orderHookOf(kernel, type)?.(first!.message[2], first!.message[3], decode);
     const [blockedKeys, blockedOrders] = [new Set(receivers), new Set<string | undefined>()];
-    const [skipped, errors]: [string[], unknown[]] = [[], []];
-    const deliver = async (group: Group, order: string | undefined): Promise<void> => {
-      const key = group[0]!.message[1];
-      const take = () => this.take(key, group, order === undefined ? 'saved' : 'sent').catch((e) => !errors.push(e));
-      // The rows may be gone after a failure, and only a second request shows when the next entity may follow.
-      if (!blockedKeys.has(key) && !blockedOrders.has(order) && ((await take()) || (order && (await take())))) return;
+    const skipped: string[] = [];
+    const deliver = async (key: string, group: Group): Promise<boolean> => {
+      const order = orderHookOf(kernel, type)?.(group[0]!.message[2], group[0]!.message[3], decode);
+      const entry = { key, ids: group.map(({ id }) => id) };
+      const isFree = !blockedKeys.has(key) && !queued.has(key) && !blockedOrders.has(order?.name);
+      if (isFree && order !== undefined) {
+        this.enqueue(order.name, order.width, entry, onPage);
+        return false;
+      }
+      if (isFree && (await this.tryTake(entry, 'saved'))) return true;
       blockedKeys.add(key);
-      if (order !== undefined) blockedOrders.add(order);
-      skipped.push(...group.map(({ id }) => id[0]));
+      if (order !== undefined) blockedOrders.add(order.name);
+      skipped.push(...positionsOf(entry));
+      return false;
     };
-    for (let page = await rows.oldest(type, skipped); page.length > 0; page = await rows.oldest(type, skipped)) {
+    const read = (): Promise<StagedRow[]> => rows.oldest(type, [...skipped, ...queued.values().flatMap(positionsOf)]);
+    const lanesDone = (): Promise<unknown> => Promise.all(Array.from(lanes.values(), ({ done }) => done));
+    for (let page = await read(); page.length > 0; page = await read()) {
       const isForwarded = page.some(({ id }) => forwarded.some((each) => each[0] === id[0] && each[1] === id[1]));
       if (isForwarded) await rows.remove(type, forwarded);
       const messages = isForwarded
         ? []
         : page.map(({ id, message }) => ({ id, message: decode(message) as StagedMessage }));
-      const before = skipped.length;
-      const groups = Map.groupBy(messages, ({ message }) => message[1]).values();
-      const deliveries = Array.from(
-        Map.groupBy(groups, (group) => orderOf(group)?.name),
-        async ([order, left]) => {
-          const width = orderOf(left[0] as Group)?.width ?? left.length;
-          while (left.length > 0) await Promise.all(left.splice(0, width).map((group) => deliver(group, order)));
-        },
-      );
-      await Promise.all(deliveries);
-      this.isRepeated = errors.length > 0;
-      if (!onPage(skipped.length - before < page.length)) return false;
+      const groups = Map.groupBy(messages, ({ message }) => message[1]);
+      const taken = await Promise.all(Array.from(groups, ([key, group]) => deliver(key, group)));
+      // A start waits for all restored messages.
+      if (store.staging === undefined || queued.size >= QUEUED_MAX.value) await lanesDone();
+      this.isRepeated = this.errors.length > 0;
+      if (!onPage(isForwarded || taken.includes(true))) return false;
     }
-    if (errors.length > 0 && skipped.length > 0) throw errors[0];
-    return skipped.length === 0;
+    await within(kernel, LANE_WAIT.min + queued.size * LANE_WAIT.perEntity, lanesDone());
+    const [errors, isDone] = [this.errors.splice(0), skipped.length + queued.size === 0];
+    this.isRepeated ||= errors.length > 0;
+    if (errors.length > 0 && !isDone) throw errors[0];
+    return isDone;
   }
 
-  private async take(key: string, group: Group, until: Take['until']): Promise<boolean> {
+  private enqueue(name: string, width: number, entry: Entry, onProgress: (hasProgress: true) => boolean): void {
+    const { lanes, queued } = this;
+    const lane = lanes.get(name) ?? { left: [], isBlocked: false };
+    lanes.set(name, lane);
+    lane.left.push(entry);
+    queued.set(entry.key, entry);
+    // The rows may be gone after a failure, and only a second request shows when the next entity may follow.
+    const take = async (each: Entry) => (await this.tryTake(each, 'sent')) || (await this.tryTake(each, 'sent'));
+    // It starts when the whole page has been added.
+    lane.done ??= Promise.resolve().then(async () => {
+      while (lane.left.length > 0) {
+        const batch = lane.left.slice(0, width);
+        lane.isBlocked = (await Promise.all(batch.map(take))).includes(false) || !onProgress(true);
+        if (lane.isBlocked) return;
+        for (const { key } of lane.left.splice(0, batch.length)) queued.delete(key);
+      }
+      lanes.delete(name);
+    });
+  }
+
+  private tryTake(entry: Entry, until: Take['until']): Promise<boolean> {
+    return this.take(entry, until).catch((error: unknown) => !this.errors.push(error));
+  }
+
+  private async take({ key, ids }: Entry, until: Take['until']): Promise<boolean> {
     const { kernel, store, type, isRepeated } = this;
-    const take: Take = { op: 'take', ids: group.map(({ id }) => id), until, isRepeated };
+    const take: Take = { op: 'take', ids, until, isRepeated };
     if (clusterSupports(kernel, '0.5')) return await askEntity(kernel, { type, key, kind: null, payload: take });
     // A host with release 0.4 cannot take rows, but recognizes a repeat by its request id.
-    for (const { id, message } of group) {
+    for (const { id, message: bytes } of await stagedRowsOf(store).read(type, ids)) {
+      const message = decodeOn(kernel, namespaceOf(type), bytes) as StagedMessage;
       const [, , kind, , context] = message;
       const payload = { op: 'send', kind, payload: encodeValue('payload', messageOfStaged(message)), context };
       await askEntity(kernel, { type, key, kind: null, payload, requestId: `staged ${id[0]}` });

@@ -107,6 +107,7 @@ export async function askOrStage(
     if (!isUnknown || (await callStaging(kernel, namespace, 'hasHostFor', type))) throw error;
   });
   if (asked?.value) return;
+  if (limits.signal?.aborted) throw cancelledSend(kind, limits.signal);
   const row = rowOf(owner, tell);
   const unconfirmed = (cause: unknown): never => {
     if (isTroupeError(cause, 'TROUPE_STORAGE_OWNER')) throw cause;
@@ -166,12 +167,18 @@ async function checkRecord(kernel: BareKernel, tell: Tell, checks: RepeatChecks)
   };
   const [record] = (await coordinator.call(0, { op: 'entity-load', ids: [{ type, key }] })) as [Uint8Array | undefined];
   const saved = record && decodeRecord(type, record);
-  if (saved?.state.length && (await checks.saved({ state: decode(saved.state), range }))) return 'accepted';
+  // The host deletes such an entity before it handles a message.
+  const isExpired = saved?.reminders.some(([name, , dueAt]) => name === 'expire' && dueAt <= kernel.host.clock.wall());
+  if (saved?.state.length && !isExpired && (await checks.saved({ state: decode(saved.state), range })))
+    return 'accepted';
   const waiting = saved?.extras?.inbox?.find((message) => message[1] === kind);
   if (waiting === undefined) return endOf(record);
   checks.staged(decode(waiting[4]));
   return 'accepted';
 }
+
+export const cancelledSend = (kind: string, { reason }: AbortSignal): Error =>
+  createError('TROUPE_SERVICE_CANCELLED', `'${kind}' was cancelled by its signal.`, {}, reason);
 
 function rowOf(owner: ClientOwner, tell: Tell): NewStagedRow {
   const kernel = kernelOf(owner);
@@ -182,9 +189,9 @@ function rowOf(owner: ClientOwner, tell: Tell): NewStagedRow {
 }
 
 /**
- * Waits until a run has taken the staged messages that have committed so far. It returns undefined on other stores.
+ * Waits until a run has taken the staged messages that have committed so far. It returns undefined if there can be none.
  *
- * @param isForRead Whether to wait for their handlers too. Other calls queue behind those anyway.
+ * @param isForRead Whether to wait for the handlers of its messages too, on any store. Other calls queue behind those.
  * @throws (rejects) TROUPE_SERVICE_TIMEOUT, TROUPE_SERVICE_CANCELLED, and the errors of the store
  */
 export function followStaged(
@@ -194,10 +201,11 @@ export function followStaged(
   isForRead = false,
 ): Promise<void> | undefined {
   const [kernel, namespace] = [kernelOf(owner), namespaceOf(type)];
-  if (partOf(kernel, StagingLink, namespace).target === undefined) return undefined;
-  return limitedCall(clientHost(owner), 'the wait for earlier messages in PostgreSQL', limits, async (timeout) => {
+  const hasStaging = partOf(kernel, StagingLink, namespace).target !== undefined;
+  if (!hasStaging && !isForRead) return undefined;
+  return limitedCall(clientHost(owner), 'the wait for earlier messages', limits, async (timeout) => {
     // The caller's own timeout ends first.
-    await callStaging(kernel, namespace, 'untilTaken', type, key, timeout + BACKLOG_WAIT);
+    if (hasStaging) await callStaging(kernel, namespace, 'untilTaken', type, key, timeout + BACKLOG_WAIT);
     if (!isForRead || !clusterSupports(kernel, '0.5')) return;
     const payload: Take = { op: 'take', ids: [], until: 'handled', isRepeated: false };
     while (!(await askEntity(kernel, { type, key, kind: null, payload }).catch(() => true)));

@@ -523,6 +523,8 @@ export class Coordinator implements Coordinating, KernelListener {
     const timeLeft = departure.budget(timeout);
     this.reminders.stop();
     await Promise.all([local.broadcast({ op: 'entity-end-streams' }), this.peers?.refresh()]);
+    if (handovers === undefined && timeLeft() > 0)
+      await local.broadcast({ op: 'entity-end-work', timeout: timeLeft() });
     if (this.isClient || handovers === undefined) return;
     await departure.finishInPlace(timeLeft, timeout);
     if (this.members.slice(1).some(({ isLeaving }) => !isLeaving)) {

@@ -277,6 +277,7 @@ export class Attempt {
       throwIfAborted(task);
       const context = this.contextOf(task, saved && decodeOn(this.kernel, 'workflow', saved));
       this.calls = beginStep(task, stepIdOf(this.run.workflow, task.key, this.run, this.pending), context);
+      this.calls.earlierAttempts = this.pending.earlierAttempts ?? 0;
       if (saved) this.calls.onCheckpoint(saved);
       this.allowance = Math.min(this.plan.policy.timeout, this.plan.heartbeatTimeout ?? Infinity);
       slice.beginCall(this.allowance);

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
 import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
-import { handlesMessage } from '@troupe/entity/internal';
+import { forward, handlesMessage, hasUnsentMessages, type StepId } from '@troupe/entity/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
 import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
@@ -27,12 +27,15 @@ type Payload<Kind extends keyof RunProtocol> = Parameters<RunProtocol[Kind]>[0];
 const IDLE = 1_000;
 /** A run is parked when this many consecutive attempts of a wake-up or a message have ended their thread or thrown. */
 const FAILURES_MAX = 6;
+/** The calls that never overtake a saved message. `terminate` must work even if such a message ends its thread. */
+const ORDERED = new Set(['begin', 'event', 'cancel', 'retry', 'delete']);
 
 export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition): AnyEntityDefinition {
   const { name } = definition;
   const change = (state: RunState, ctx: Context, apply?: (run: Run) => void): Promise<void> => {
     const run = new Run(definition, state, ctx);
     if (state.endedAt !== undefined && state.next !== undefined) beginNextRun(run);
+    run.recheck();
     apply?.(run);
     if (state.endedAt === undefined && (ctx.reminder?.attempt ?? messageRetries(ctx)) > FAILURES_MAX) {
       const message = 'The function ended its thread repeatedly, or its progress could not be stored. Check the log.';
@@ -72,6 +75,9 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
     idle: IDLE,
     readOnly: ['get', 'items', 'output', 'mayRepeat'],
     hooks: {
+      // A call that activates the run would otherwise precede the overdue reminder.
+      activated: (_state, ctx) => (expiryOf(ctx) <= ctx.now() ? ctx.erase() : undefined),
+      followsMessages: (kind) => ORDERED.has(kind),
       versionOf: ({ version = 1 }) => version,
       ...startOrder(definition),
       indexOf: ({ indexed }) => indexed,
@@ -93,7 +99,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
     on: {
       begin: (state, message: Payload<'begin'>, ctx: Context) =>
         state.turns > 0 ? beginAgain(name, state, message, ctx) : change(state, ctx, (run) => begin(run, message)),
-      event(state, { name: event, value, input }: Payload<'event'>, ctx: Context) {
+      event(state, { name: event, value, input, sentAt }: Payload<'event'>, ctx: Context) {
         if (state.turns === 0 && input === undefined) return reject(ctx, notFound(name, ctx.key));
         if (state.next === undefined && (state.endedAt !== undefined || state.ending !== undefined))
           return reject(ctx, finished(state, ctx, `send '${event}' to`));
@@ -107,7 +113,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
           if (state.turns === 0) begin(run, { input: input as Uint8Array });
           run.mustFitHistory(1, bytesOf(turn));
           state.entries++;
-          run.fireTimers();
+          run.fireTimers(Infinity, sentAt);
           run.add(turn);
         });
       },
@@ -164,7 +170,9 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       },
       wake: (state, _none: undefined, ctx: Context) => (state.turns === 0 ? undefined : change(state, ctx)),
       sweep,
-      mayRepeat,
+      mayRepeat: (state, step: StepId, ctx: Context) => mayRepeat(state, step) || hasUnsentMessages(ctx),
+      forward: (state, tells: Parameters<typeof forward>[1], ctx: Context) =>
+        state.turns > 0 ? forward(ctx, tells) : undefined,
       expire: (_state, _none: undefined, ctx: Context) => ctx.erase(),
       delete(state, done: Parent | undefined, ctx: Context) {
         if (state.turns > 0 && !hasEnded(state)) {
@@ -178,8 +186,7 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
       },
       applyRetention(state, _none: undefined, ctx: Context) {
         const dueAt = hasEnded(state) ? (state.endedAt as number) + retentionOf(definition, state) : Infinity;
-        if (dueAt < (ctx.reminders().find((each) => each.name === 'expire')?.dueAt ?? Infinity))
-          ctx.remind('expire', Math.max(0, dueAt - ctx.now()));
+        if (dueAt < expiryOf(ctx)) ctx.remind('expire', Math.max(0, dueAt - ctx.now()));
         return definition.retention;
       },
       reindex(state) {
@@ -204,6 +211,8 @@ export function defineRuns(meta: Pick<ImportMeta, 'url'>, definition: Definition
 
 /** Whether a run has ended, and no unread event is starting the next one. */
 const hasEnded = ({ endedAt, next }: RunState): boolean => endedAt !== undefined && next === undefined;
+
+const expiryOf = (ctx: Context): number => ctx.reminders().find(({ name }) => name === 'expire')?.dueAt ?? Infinity;
 
 const decoderOf = (ctx: Context) => (bytes: Uint8Array) => decodeOn(kernelOf(ctx), 'workflow', bytes);
 
@@ -256,6 +265,8 @@ function unpark(run: Run): void {
   state.retriedTurns = state.turns;
   for (const pending of state.pending.filter((each) => !isInFlight(each))) {
     delete pending.progress;
-    if (pending.kind === 'compensation') pending.failures = 0;
+    if (pending.kind !== 'compensation') continue;
+    pending.earlierAttempts = (pending.earlierAttempts ?? 0) + pending.failures;
+    pending.failures = 0;
   }
 }

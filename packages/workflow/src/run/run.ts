@@ -4,10 +4,11 @@
  * recorded. The function stays in memory while the entity or the node's cache does, and is replayed otherwise.
  */
 
+import { hash } from 'node:crypto';
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, serviceOf } from '@troupe/entity/extension';
-import { codeWaitsOf } from '@troupe/entity/internal';
+import { codeWaitsOf, hasWaitingMessages, servedSince } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { restoreError, storeError, workflowError } from '../errors.ts';
@@ -34,6 +35,10 @@ import { WorkflowNode } from './workflow-node.ts';
 
 /** The delay after a read has failed, or while the outbox is full, in milliseconds. */
 const RETRY = 1_000;
+/** The longest delay of a timer for messages that cannot be handled, in milliseconds. */
+const TIMER_DELAY_MAX = 600_000;
+/** How long a run waits at least before it is parked for returning early, in milliseconds. */
+const SAME_CODE_WAIT = 3_000;
 /** A handler that has this many bytes to write leaves the rest to the next one. */
 const WRITE_BYTES_MAX = threshold('workflow.run.writeBytesMax', 2 ** 20, [1, 64, 1_024]);
 
@@ -57,6 +62,8 @@ export class Run {
   private continueAt = Infinity;
   /** Whether the history needs newer code than this. */
   private awaitsCode = false;
+  private wasParked = false;
+  private hasBacklog: Promise<boolean> | undefined = undefined;
 
   constructor(definition: Definition, state: RunState, ctx: EntityContext<RunState>) {
     this.definition = definition;
@@ -103,9 +110,24 @@ export class Run {
   }
 
   /** Ends up to `limit` overdue timers, so that the function sees them before an input that has missed their deadline. */
-  fireTimers(limit = Infinity): void {
-    const due = this.state.pending.filter((each) => isTimed(each) && (each.dueAt ?? Infinity) <= this.now);
+  fireTimers(limit = Infinity, sentAt: number = this.now): void {
+    const due = this.timersDueAt(Math.min(sentAt, this.now));
     for (const timer of due.sort((a, b) => (a.dueAt as number) - (b.dueAt as number)).slice(0, limit)) this.fire(timer);
+  }
+
+  /** Whether overdue timers must wait, because an event that was sent before their deadline may not have arrived. */
+  async mayMissEvent(): Promise<boolean> {
+    const { state, ctx, now } = this;
+    const first = Math.min(...this.timersDueAt(now).map(({ dueAt }) => dueAt as number));
+    if (first > now || !state.pending.some(({ kind }) => kind === 'wait')) return false;
+    if (now - Math.max(first, servedSince(ctx)) >= TIMER_DELAY_MAX) return false;
+    const mayMiss = await (this.hasBacklog ??= hasWaitingMessages(ctx));
+    if (mayMiss) this.continueIn();
+    return mayMiss;
+  }
+
+  private timersDueAt(time: number): Pending[] {
+    return this.state.pending.filter((each) => isTimed(each) && (each.dueAt ?? Infinity) <= time);
   }
 
   count(event: string): void {
@@ -136,6 +158,7 @@ export class Run {
     if (this.state.parked !== undefined || this.awaitsCode) return;
     if (execution?.problem !== undefined && this.waitForCode(execution)) return;
     this.state.parked = error;
+    if (this.wasParked && this.state.isRechecked) return;
     this.count('parked');
     this.ctx.log.error(
       { step: error.step, err: restoreError(error) },
@@ -145,15 +168,33 @@ export class Run {
 
   /**
    * Code that lacks a version marker of the history is too old, and not wrong. In a cluster, where versions overlap, so is
-   * code that ends before the history does. Returns whether the run waits for another host.
+   * code that ends before the history does, unless the same code has replayed that history before. Returns whether the
+   * run waits for another host.
    */
   private waitForCode({ unknownMarker, appended }: Execution): boolean {
     const waits = codeWaitsOf(this.ctx);
     const marker = unknownMarker ?? (waits.isInCluster ? appended : undefined);
     if (marker === undefined || !waits.keepsRun) return false;
     const waited = this.now - (this.state.awaitsCodeSince ??= this.now);
-    this.continueIn(waits.postpone({ type: typeOf(this.definition.name), marker }, waited));
-    return (this.awaitsCode = true);
+    const need = { type: typeOf(this.definition.name), marker };
+    this.continueIn(waits.postpone(need, waited));
+    const isSameCode = unknownMarker === undefined && this.state.code === this.code;
+    // The hash misses a change of a helper function, so the other hosts try first, and the parked run is checked again.
+    this.awaitsCode = !isSameCode || (!this.wasParked && (waited < SAME_CODE_WAIT || waits.mayMove(need)));
+    if (!this.awaitsCode) this.state.isRechecked = true;
+    return this.awaitsCode;
+  }
+
+  /** Lets this handler replay a run that was parked for returning early. */
+  recheck(): void {
+    const { state } = this;
+    this.wasParked = state.isRechecked === true;
+    if (this.wasParked) state.parked = undefined;
+    delete state.isRechecked;
+  }
+
+  private get code(): string {
+    return hash('sha256', `${this.definition.url} ${this.definition.run}`, 'base64url').slice(0, 8);
   }
 
   /** Stops giving inputs to the function, and ends its children. A failure lets the attempts in flight finish. */
@@ -228,7 +269,7 @@ export class Run {
     const isBusy = this.continueAt === this.now || pending.some(isAttempted);
     this.setStatus(parked ? 'parked' : ending ? 'compensating' : isBusy ? 'running' : 'waiting');
     const scheduled = ctx.reminders().find(({ name }) => name === 'wake')?.dueAt;
-    let next = Math.min(nextCheckTime(this, scheduled), parked ? Infinity : this.nextTime());
+    let next = Math.min(nextCheckTime(this, scheduled), parked && !state.isRechecked ? Infinity : this.nextTime());
     if (this.continueAt === this.now && !parked) next = this.now + this.wakeAfterSave();
     if (next === Infinity) ctx.cancelReminder('wake');
     else if (next !== scheduled) ctx.remind('wake', Math.min(next - ctx.now(), DELAY_MAX));
@@ -262,7 +303,9 @@ export class Run {
     if (child !== undefined) await fetchOutput(this, child);
     const { applied } = state;
     if (this.reopensLastTurn && applied > 0 && !turns[applied - 1]?.decisions?.isVoid) state.applied--;
+    const isReplayed = this.memory.execution === undefined;
     const execution = await replay(this, turns);
+    if (isReplayed && execution.problem === undefined && codeWaitsOf(this.ctx).isInCluster) state.code = this.code;
     if (state.ending === undefined) await runFunction(this, execution, turns);
     state.applied = Math.max(state.applied, applied);
     if (execution.problem === undefined) delete state.awaitsCodeSince;

@@ -75,7 +75,7 @@ export async function runFunction(run: Run, execution: Execution, turns: Turn[])
   const { state } = run;
   for (let count = 0; execution.problem === undefined; count++) {
     if (count === TURNS_MAX.value || run.isFull) return run.continueIn(0);
-    if (state.applied === state.turns) run.fireTimers(1);
+    if (state.applied === state.turns && !(await run.mayMissEvent())) run.fireTimers(1);
     const turn = turns[state.applied];
     if (turn === undefined) return;
     const decisions = await execution.apply(turn, timeOf(run, turn));
@@ -148,7 +148,10 @@ async function holdsError(run: Run, execution: Execution, turns: readonly Turn[]
     run.useFormat(2);
     record(run, turns[at] as Turn, VOID, at);
     const step = pendingOf(assertDefined(execution.operations.all[failure.index], 'the failed step'), 0);
-    state.pending.push({ ...step, starts: failure.attempts, hasCheckpoint: true });
+    let earlierAttempts = 0;
+    for (const { input } of turns)
+      if (input.type === 'outcome' && input.index === failure.index) earlierAttempts += input.attempts ?? 0;
+    state.pending.push({ ...step, starts: failure.attempts, earlierAttempts, hasCheckpoint: true });
     run.continueIn(0);
   }
   return true;
