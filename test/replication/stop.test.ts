@@ -72,7 +72,12 @@ describe.each(ENGINES)('a clean stop on %s', (engine) => {
   });
 
   it('loses nothing when the snapshot is then corrected', async () => {
-    expect((await run(omitsSet, correct, correct)).answer).toEqual([5_003, 3]);
+    const complete: Machine = {
+      ...omitsSet,
+      snapshot: ({ total, seen }) => toJson({ total, seen: [...seen] }),
+      restore: (bytes) => ({ total: fromJson(bytes).total, seen: new Set(fromJson(bytes).seen) }),
+    };
+    expect((await run(omitsSet, complete, complete)).answer).toEqual([5_003, 3]);
   });
 
   it('loses nothing when a field is then added to the state', async () => {
@@ -98,6 +103,15 @@ describe.each(ENGINES)('a clean stop on %s', (engine) => {
     const { answer, log } = await run(cached, { ...cached, apply }, { ...cached, apply });
     expect(answer).toBe(5_003);
     expect(log).not.toMatch(/other results|did not stop cleanly/);
+  });
+
+  it('keeps the past of a machine with a cache when an edit changes both apply and restore', async () => {
+    const edited: Machine = {
+      ...cached,
+      apply: (state, amount) => (state.total += Math.min(amount, 1_000)),
+      restore: (bytes) => ({ total: fromJson(bytes), seen: new Set(), note: '' }),
+    };
+    expect((await run(cached, edited)).answer).toBe(5_001);
   });
 
   it('has no warning for a correct snapshot', async () => {

@@ -13,7 +13,7 @@ export { type SaveState, saveAtStop } from './checks/clean-stop.ts';
 export { GroupChecks } from './checks/group-checks.ts';
 export { logChecks, memoryChecks } from './checks/member-checks.ts';
 export { codeOf, ReplayCheck } from './checks/replay-check.ts';
-export { RestoreCheck, snapshotCodeOf } from './checks/restore-check.ts';
+export { RestoreCheck } from './checks/restore-check.ts';
 export { hashOf, mix } from './checks/state-digest.ts';
 export { compareSamples, StateSamples } from './checks/state-samples.ts';
 export { BATCH_BYTES_MAX, BATCH_MAX } from './client/call-queue.ts';

@@ -159,7 +159,6 @@ function restoreCheckOf(ctx: Context, store: OpenStore, state: TableState, name:
     ctx,
     store,
     {
-      code: '',
       current: () => state,
       userState: ({ data }) => data,
       snapshot: () => plainToBytes(atOnce(storedForm(state))),

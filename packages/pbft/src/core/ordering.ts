@@ -19,7 +19,7 @@ import { sessionOf } from './sessions.ts';
 import { awaitsLostState, type OwnCommit, type PbftState, type Pending, type Slot, slotAt } from './state.ts';
 
 /** The most empty batches in flight. They cost little, so they may exceed the pipeline. */
-const EMPTY_BATCHES_MAX = 32;
+const EMPTY_BATCHES_MAX = 16;
 
 /**
  * As the primary, orders pending requests while the pipeline and the log have room. A round costs more than a request, so a

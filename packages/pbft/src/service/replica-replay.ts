@@ -1,7 +1,7 @@
 /** Connects the replay check and the restore check to a replica. */
 import type { Context } from '@troupe/actors';
 import type { Companion } from '@troupe/actors/internal';
-import { type CheckRequest, codeOf, ReplayCheck, RestoreCheck, snapshotCodeOf } from '@troupe/replication/internal';
+import { type CheckRequest, codeOf, ReplayCheck, RestoreCheck } from '@troupe/replication/internal';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
@@ -18,7 +18,7 @@ export function replayChecks(
   core: PbftState,
 ): Companion {
   const restoreCheck = new RestoreCheck(ctx, store, {
-    code: snapshotCodeOf(machine),
+    machine,
     current: () => running.state,
     userState: (state) => hooksOf(machine).userState?.(state) ?? state,
     snapshot: () => machine.snapshot(running.state),
@@ -45,7 +45,11 @@ export function replayChecks(
   return {
     answer(request: CheckRequest | { readonly kind: 'agreed-position' } | undefined) {
       if (request?.kind === 'agreed-position')
-        return { position: agreedPosition(), lastExecuted: core.lastExecuted } satisfies AgreedPosition;
+        return {
+          position: agreedPosition(),
+          lastExecuted: core.lastExecuted,
+          isBusy: core.running !== null,
+        } satisfies AgreedPosition;
       // The state is ahead of the position while a batch runs over several turns.
       if (request?.kind === 'check-restore' && (running.at?.index ?? 0) !== position)
         return { kind: 'restore-checked' };

@@ -10,6 +10,8 @@ export interface AgreedPosition {
   /** The index of the last command that its stable checkpoint covers. */
   readonly position: number;
   readonly lastExecuted: number;
+  /** Whether its machine is at work, for example on a large checkpoint. */
+  readonly isBusy: boolean;
 }
 
 /** The group may lack a quorum, or have a primary of release 0.5, so the wait ends when it is idle. @units milliseconds */
@@ -31,7 +33,7 @@ export async function reachCheckpoint(
   for (let polls = 0; host.now() < Math.min(end, progress.at + TIMEOUT.idle); polls++) {
     const agreed = await ask<AgreedPosition>(member, 'agreed-position');
     if (agreed !== undefined && agreed.position >= position) return;
-    if (agreed !== undefined && agreed.lastExecuted > progress.lastExecuted)
+    if (agreed !== undefined && (agreed.isBusy || agreed.lastExecuted > progress.lastExecuted))
       progress = { lastExecuted: agreed.lastExecuted, at: host.now() };
     if (polls % POLLS_PER_REQUEST === 0) for (const id of ids()) void ask(id, 'fill-interval');
     await host.sleep(POLL_MILLISECONDS);

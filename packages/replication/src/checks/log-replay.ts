@@ -7,7 +7,7 @@ import { hooksOf } from '@troupe/state-machine/internal';
 import { type MemberState, memberMachine } from '../member-machine.ts';
 import type { AnyMachine, CheckRequest } from './check-messages.ts';
 import { codeOf, ReplayCheck } from './replay-check.ts';
-import { RestoreCheck, snapshotCodeOf } from './restore-check.ts';
+import { RestoreCheck } from './restore-check.ts';
 
 type State = MemberState<unknown, unknown>;
 
@@ -22,7 +22,7 @@ interface Setup {
 export function withReplayCheck(companion: Companion, { ctx, store, machine, running, hasReplayed }: Setup): Companion {
   const current = (): State => running.state?.() as State;
   const restoreCheck = new RestoreCheck<State>(ctx, store, {
-    code: snapshotCodeOf(machine),
+    machine,
     current,
     userState: ({ inner: sessions }) => hooksOf(machine).userState?.(sessions.inner) ?? sessions.inner,
     snapshot: () => running.copy().state,

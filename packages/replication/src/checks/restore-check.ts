@@ -5,15 +5,17 @@
  * next start replays the log, and falls back on the snapshot only if edited code has led the replay to another state.
  */
 import type { Context } from '@troupe/actors';
+import { isRecord } from '@troupe/protocol/internal';
 import { MemoryGuard, type OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import type { AnyMachine } from './check-messages.ts';
 import { type Difference, differenceOf } from './state-difference.ts';
 import { hashOf } from './state-digest.ts';
 
 /** A member's state at its current position. `Whole` includes what Troupe keeps around the user's state. */
 export interface Restorable<Whole> {
-  /** The source text of the user's snapshot methods. */
-  readonly code: string;
+  /** Absent for a table, whose snapshot methods are Troupe's. */
+  readonly machine?: AnyMachine;
   current(): Whole;
   userState(whole: Whole): unknown;
   snapshot(): Uint8Array;
@@ -24,7 +26,10 @@ export interface Restorable<Whole> {
 interface Fallback {
   readonly format: number;
   readonly position: number;
-  readonly code: number;
+  /** The hashes of the machine's source text. */
+  readonly code: { readonly apply: number; readonly snapshot: number };
+  /** The state's keys, if it is a plain object. An edit may add others. */
+  readonly fields: readonly string[] | null;
   /** The hash of the state itself, or null if a hash cannot cover it. */
   readonly hash: number | null;
   readonly detail: string;
@@ -37,9 +42,7 @@ const CHECKED_BYTES_MAX = 32 << 20;
 /** An estimate of the memory that restoring and comparing take, for each byte of the snapshot. */
 const MEMORY_PER_BYTE = 8;
 
-/** Returns the source text of a machine's snapshot methods. */
-export const snapshotCodeOf = (machine: object): string =>
-  `${['snapshot', 'restore', 'snapshotInTurns', 'restoreInTurns'].map((name) => Reflect.get(machine, name))}`;
+const SNAPSHOT_METHODS = ['snapshot', 'restore', 'snapshotInTurns', 'restoreInTurns'] as const;
 
 /** @internal */
 export class RestoreCheck<Whole = unknown> {
@@ -49,6 +52,7 @@ export class RestoreCheck<Whole = unknown> {
   readonly #store: OpenStore;
   readonly #state: Restorable<Whole>;
   readonly #name: string;
+  readonly #code: Fallback['code'];
   /** The stored snapshot, until the replay has reached its position. */
   #fallback: Fallback | undefined;
   #hasWarned = false;
@@ -59,6 +63,11 @@ export class RestoreCheck<Whole = unknown> {
     this.#store = store;
     this.#state = state;
     this.#name = name;
+    const { machine } = state;
+    this.#code = {
+      apply: hashOf(`${machine?.apply}`),
+      snapshot: hashOf(`${SNAPSHOT_METHODS.map((method) => machine?.[method])}`),
+    };
     const bytes = store()?.get(name);
     const stored = bytes && (plainFromBytes(bytes) as Fallback);
     if (stored?.format === FORMAT) this.#fallback = stored;
@@ -72,7 +81,6 @@ export class RestoreCheck<Whole = unknown> {
   /** Returns whether a snapshot may replace the log. Otherwise it writes the fallback, which the caller must sync. */
   check(position: number): boolean {
     if (this.snapshotBytes > CHECKED_BYTES_MAX) return true;
-    const { code } = this.#state;
     const state = this.#state.userState(this.#state.current());
     let data: Uint8Array | undefined;
     let difference: Difference | undefined;
@@ -80,7 +88,7 @@ export class RestoreCheck<Whole = unknown> {
       data = this.#state.snapshot();
       if (data.length > CHECKED_BYTES_MAX) return true;
       difference = this.#hasMemoryFor(data)
-        ? differenceOf(state, this.#userStateIn(data))
+        ? differenceOf(state, this.#state.userState(this.#state.restore(data)))
         : { kind: 'hidden', detail: 'The memory is too short for a second copy of the state.' };
     } catch (error) {
       difference = {
@@ -91,8 +99,17 @@ export class RestoreCheck<Whole = unknown> {
     if (difference === undefined) return true;
     this.#warn(difference);
     if (data === undefined || difference.kind === 'unusable') return false;
-    const hash = difference.kind === 'hidden' ? null : hashOrNull(state);
-    const fallback: Fallback = { format: FORMAT, position, code: hashOf(code), hash, detail: difference.detail, data };
+    const fields = typeof state === 'object' && state !== null && isRecord(state) ? Object.keys(state) : null;
+    const hash = difference.kind === 'hidden' ? null : hashOfFields(state, fields);
+    const fallback: Fallback = {
+      format: FORMAT,
+      position,
+      code: this.#code,
+      fields,
+      hash,
+      detail: difference.detail,
+      data,
+    };
     this.#store()?.write({ values: { [this.#name]: plainToBytes(fallback) } });
     return false;
   }
@@ -105,8 +122,14 @@ export class RestoreCheck<Whole = unknown> {
   settle(hasFailed: boolean): boolean {
     const fallback = this.#fallback as Fallback;
     this.#fallback = undefined;
-    if (!hasFailed && this.#keepsReplay(fallback)) return false;
-    this.#state.replace(this.#state.restore(fallback.data));
+    try {
+      if (!hasFailed && this.#keepsReplay(fallback)) return false;
+      this.#state.replace(this.#state.restore(fallback.data));
+    } catch (error) {
+      if (hasFailed) throw error;
+      // The machine no longer reads the format of the fallback.
+      return false;
+    }
     this.#ctx.log.warn(
       { member: this.#ctx.name, difference: fallback.detail },
       'a member replayed its log to another state than it had when it stopped, so it continues from its snapshot. If that snapshot omits data, start the previous code with a corrected snapshot and restore',
@@ -121,22 +144,12 @@ export class RestoreCheck<Whole = unknown> {
     if (this.#store()?.get(this.#name) !== undefined) this.#store()?.write({ values: { [this.#name]: null } });
   }
 
-  #keepsReplay({ code, hash, data }: Fallback): boolean {
-    // The user has probably corrected the snapshot, and the old one lacks data.
-    if (code !== hashOf(this.#state.code)) return true;
-    if (hash !== null && hash === hashOrNull(this.#state.userState(this.#state.current()))) return true;
-    try {
-      const replayed = this.#state.snapshot();
-      if (Buffer.compare(replayed, data) === 0) return true;
-      return differenceOf(this.#userStateIn(data), this.#userStateIn(replayed), true) === undefined;
-    } catch {
-      // The fallback is in a format that the machine no longer reads.
-      return true;
-    }
-  }
-
-  #userStateIn(data: Uint8Array): unknown {
-    return this.#state.userState(this.#state.restore(data));
+  #keepsReplay({ code, fields, hash, data }: Fallback): boolean {
+    const { apply, snapshot } = this.#code;
+    if (hash !== null && hash === hashOfFields(this.#state.userState(this.#state.current()), fields)) return true;
+    // Hidden data cannot show that the replay is right. The user has probably corrected a snapshot that omitted it.
+    if (hash === null && code.apply === apply && code.snapshot !== snapshot) return true;
+    return Buffer.compare(this.#state.snapshot(), data) === 0;
   }
 
   #hasMemoryFor({ length }: Uint8Array): boolean {
@@ -160,9 +173,9 @@ export class RestoreCheck<Whole = unknown> {
   }
 }
 
-function hashOrNull(state: unknown): number | null {
+function hashOfFields(state: unknown, fields: Fallback['fields']): number | null {
   try {
-    return hashOf(state);
+    return hashOf(fields ? Object.fromEntries(fields.map((key) => [key, Reflect.get(state as object, key)])) : state);
   } catch {
     // The state has a cycle.
     return null;

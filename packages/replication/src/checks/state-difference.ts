@@ -31,8 +31,8 @@ type Add = (key: unknown, original: unknown, restored: unknown) => void;
 const HIDES_DATA = /\.#|\[native code\]/;
 const KEY_LENGTH_MAX = 40;
 
-/** Returns the first difference, or undefined if there is none. @param mayGrow ignores new fields at the top level */
-export function differenceOf(state: unknown, restoredState: unknown, mayGrow = false): Difference | undefined {
+/** Returns the first difference, or undefined if there is none. */
+export function differenceOf(state: unknown, restoredState: unknown): Difference | undefined {
   let pair: Pair | undefined = { original: state, restored: restoredState, key: 'state', parent: undefined };
   const pending: Pair[] = [];
   const add: Add = (key, original, restored) => {
@@ -58,7 +58,7 @@ export function differenceOf(state: unknown, restoredState: unknown, mayGrow = f
     const { length } = pending;
     if (!addContents(original, restored as object, add))
       return { kind: 'changed', detail: `${pathOf(pair)} is restored with other contents.` };
-    addFields(original, restored as object, add, mayGrow && pair.parent === undefined);
+    addFields(original, restored as object, add);
     if (pending.length > length) visited.set(original, restored);
   }
   return hidden;
@@ -113,7 +113,7 @@ function addEntries(original: Collection, restored: Collection, add: Add): boole
   return true;
 }
 
-function addFields(original: object, restored: object, add: Add, mayGrow: boolean): void {
+function addFields(original: object, restored: object, add: Add): void {
   if (ArrayBuffer.isView(original)) return;
   if (Array.isArray(original)) {
     for (let at = 0; at < original.length; at++) add(at, original[at], (restored as unknown[])[at]);
@@ -122,7 +122,6 @@ function addFields(original: object, restored: object, add: Add, mayGrow: boolea
   for (const key of Reflect.ownKeys(original))
     if (!isStoreInternal(original, key) && (key !== 'stack' || !types.isNativeError(original)))
       add(key, fieldOf(original, key), fieldOf(restored, key));
-  if (mayGrow) return;
   for (const key of Object.keys(restored))
     if (!Object.hasOwn(original, key)) add(key, undefined, fieldOf(restored, key));
 }
