@@ -3,6 +3,7 @@
  *
  *     npx troupe bench examples/protocols/overhead.ts --concurrency 1,64 --storage memory
  */
+import { defineBenchmark } from 'troupe/bench';
 import { benchmark, REGISTER } from 'troupe/workloads';
 import { Register } from '../own-protocol/register.ts';
 import { Abd } from './abd.ts';
@@ -14,5 +15,5 @@ async function start(...options: Parameters<typeof Register.start>): Promise<{ a
   return { ask: { write, read } };
 }
 
-export const core = benchmark({ name: Register.name, start }, REGISTER);
+export const core = defineBenchmark({ ...benchmark({ name: Register.name, start }, REGISTER), defaults: '0.4' });
 export const layer = benchmark(Abd, REGISTER);

@@ -22,6 +22,9 @@ export type HandlerShape<Other = { readonly kind: string }> = GroupShape & {
   Reply: HandlerReply | Other;
 };
 
+/** The results of `defineProtocol` and `defineReplicated`. */
+export const composedServices: WeakSet<object> = new WeakSet();
+
 /**
  * Defines a service that runs a core from `protocol`, on threads or across processes, in memory or on disk. It is
  * `defineService` with `handle.ask`. Call it at the top level of a module and export the result.
@@ -56,9 +59,11 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
     const timeout = Math.ceil((options?.timeout ?? TIMEOUT_DEFAULT) / tickMilliseconds);
     return handle.request({ handler, payload: copyOf(payload), timeout }, options) as Promise<HandlerReply>;
   };
-  return {
+  const composed: ReturnType<typeof defineProtocol<S, Details>> = {
     name,
     start: async (owner, options) => withAsk((await service.start(owner, options)) as never, send),
     attach: async (owner, options) => withAsk((await service.attach(owner, options)) as never, send),
   };
+  composedServices.add(composed);
+  return composed;
 }

@@ -17,7 +17,7 @@ import { guarded, has } from '../core/handlers.ts';
 import type { HandlerReply } from '../core/outcome.ts';
 import { tableOf } from '../core/replicated.ts';
 import type { Asking, ProtocolService } from './ask.ts';
-import { defineProtocol, type HandlerShape } from './define-protocol.ts';
+import { composedServices, defineProtocol, type HandlerShape } from './define-protocol.ts';
 import { machineOf } from './machine.ts';
 import { tableClient } from './table-client.ts';
 
@@ -107,6 +107,7 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
       return tableClient(clientHost(owner), table, handle);
     },
   };
+  composedServices.add(service);
   if (replication === 'pbft') byzantineServices.add(service);
   return service as never;
 }

@@ -3,6 +3,7 @@ import { type Benchmark, defineBenchmark } from '@troupe/bench';
 import { generateKeys } from '@troupe/pbft/service';
 import { type ClientHost, type ClientOwner, clientHost } from '@troupe/service-kit';
 import { mustBe } from '../core/handlers.ts';
+import { composedServices } from '../service/define-protocol.ts';
 import { byzantineServices } from '../service/define-replicated.ts';
 import { handlersOf, type MeasuredCalls, type Workload } from './workload.ts';
 
@@ -19,7 +20,8 @@ interface Subject extends MeasuredCalls {
 
 /**
  * Creates a benchmark of the workload's first handler, for `troupe bench`. PBFT gets four members and new keys. The
- * payloads are the workload's, whatever `--payload` is.
+ * payloads are the workload's, whatever `--payload` is. The system has `defaults: '0.4'`, unless the service has a
+ * hand-written `start`, which may depend on the earlier defaults.
  *
  * @param service the result of `defineProtocol` or `defineReplicated`
  * @throws TROUPE_DEFINITION_INVALID
@@ -33,6 +35,7 @@ export function benchmark(
   const isByzantine = byzantineServices.has(service);
   return defineBenchmark<Subject>({
     operation: `a call of ${service.name}.${handler}`,
+    ...(composedServices.has(service) && { defaults: '0.4' }),
     nodes: isByzantine ? 4 : 3,
     async setup({ system, nodes, storage }) {
       const keys = isByzantine && { keys: generateKeys({ nodes, clients: ['bench'] }) };
