@@ -74,6 +74,42 @@ it('keeps a sent event behind one whose handler a crash has interrupted', () => 
   });
 });
 
+it('applies the tell of a step again after it has waited for an absent host', () => {
+  const storage = memoryStore();
+  const Payment = defineEntity(import.meta, 'Payment', { init: () => ({}), on: { pay() {} } });
+  const Seat = defineEntity(import.meta, 'Seat', {
+    init: () => ({ isHeld: false }),
+    on: { set: (state, isHeld: boolean) => void (state.isHeld = isHeld), get: (state) => state.isHeld },
+  });
+  const Booking = defineWorkflow(import.meta, 'W', (flow) =>
+    flow.step('book', async ({ ctx }) => {
+      ctx.tell(Seat, '').set(true);
+      try {
+        await ctx.entity(Payment, '').ask.pay();
+      } catch (error) {
+        ctx.tell(Seat, '').set(false);
+        throw error;
+      }
+      return await ctx.entity(Seat, '').ask.get();
+    }),
+  );
+  const host =
+    (definitions: Omit<durable.StartOptions, 'storage'>) =>
+    async ({ name }: { name: string }): Promise<Workflows> => {
+      const cluster = nats({ servers: 'nats.invalid', name: 'shop', process: name });
+      return (await durable.start(await createSystem({ defaults: '0.4', cluster }), { ...definitions, storage }))
+        .workflows;
+    };
+  const processes = { a: host({ entities: [Seat], workflows: [Booking] }), b: host({ entities: [Payment] }) };
+  return simulateProcesses({ processes }, async (world) => {
+    await Promise.all(world.processes.map(world.whenUp));
+    await world.sleep(3_000).then(() => world.stop('b'));
+    const id = await world.call('a', (workflows) => workflows.begin(Booking, undefined));
+    await world.sleep(12_000).then(() => world.start('b'));
+    expect(await world.call('a', (workflows) => workflows.result(Booking, id))).toBe(true);
+  });
+});
+
 it('parks a run whose unchanged function returns early, and resumes it when a replay succeeds', () => {
   let isLate = false;
   const Offer = defineWorkflow(import.meta, 'W', async (flow) => !isLate && (await flow.waitFor('accepted')));

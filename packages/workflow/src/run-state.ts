@@ -82,7 +82,7 @@ export interface Pending {
   /** The attempts that have begun, including those that were interrupted. */
   starts: number;
   failures: number;
-  /** The attempts that ended before the run was retried. They keep the tells of later attempts distinct. */
+  /** The failed attempts that `failures` does not count. They keep the tells of later attempts distinct. */
   earlierAttempts?: number;
   /** When the last attempt began, and under which epoch of the shard. */
   began?: readonly [at: number, epoch: number];
@@ -184,6 +184,8 @@ export interface AttemptReport
   readonly retryIn?: number | undefined;
   /** Set if the failure uses no attempt. Without `retryIn`, it parks the run. */
   readonly isUncounted?: boolean;
+  /** Set if it waited for an absent host. As after a counted failure, the next attempt then applies its tells. */
+  readonly isHostAbsent?: boolean;
 }
 
 export interface Renewal extends Pick<AttemptReport, 'index' | 'failures' | 'generation'> {

@@ -42,7 +42,7 @@ interface Attempt {
 export class StepCalls {
   readonly step: StepId;
   readonly attempt: Attempt;
-  /** The attempts that ended before the run was retried. */
+  /** The failed attempts that `attempt` does not count, such as those before the run was retried. */
   earlierAttempts = 0;
   private readonly gate: OutputGate;
   /** The hash of the last checkpoint. An attempt that resumes from it repeats only the tells that followed it. */

@@ -318,7 +318,8 @@ export class Attempt {
   private outage(error: unknown, random: number): AttemptReport {
     const { name, starts, failures } = this.pending;
     const retryIn = Math.ceil(pauseAfter(OUTAGE_DELAY, starts - failures - 1) * (1 - random / 5));
-    return this.reportOf({ error: storeError(error, name), retryIn, isUncounted: true });
+    const isHostAbsent = isHostWait(error) || (this.task !== undefined && hasWaitedForHost(this.task));
+    return this.reportOf({ error: storeError(error, name), retryIn, isUncounted: true, isHostAbsent });
   }
 
   private contextOf(task: BackgroundContext, checkpoint: unknown): StepAttempt {

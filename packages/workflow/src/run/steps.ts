@@ -212,7 +212,8 @@ function onReport(run: Run, report: AttemptReport): void {
       'a step waits for a service, without using an attempt',
     );
   pending.failures = attempts;
-  if (isUncounted && retryIn === undefined) pending.earlierAttempts = (pending.earlierAttempts ?? 0) + 1;
+  if (isUncounted && (retryIn === undefined || report.isHostAbsent))
+    pending.earlierAttempts = (pending.earlierAttempts ?? 0) + 1;
   retryLater(run, pending, error, retryIn);
 }
 
