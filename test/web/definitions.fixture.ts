@@ -68,6 +68,9 @@ export const Counter = defineActor(import.meta, 'Counter', {
     async *ticks(_state, _none: undefined, ctx) {
       for (let tick = 0; ; await ctx.sleep(1_000)) yield tick++;
     },
+    async *pages(state) {
+      for (;;) yield String(++state.count).padEnd(2 ** 18);
+    },
     async *letters() {
       yield* 'abc';
     },

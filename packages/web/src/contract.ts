@@ -1,6 +1,6 @@
 /** What a gateway and its client send to each other. This is the only module that both sides import. */
 
-import { StandardRPCJsonSerializer } from '@orpc/client/standard';
+import { type StandardRPCJsonSerialized, StandardRPCJsonSerializer } from '@orpc/client/standard';
 import type { ErrorKind } from '@troupe/protocol';
 
 /** One exposed operation. `Verb` is the property of the client's ref that has its method. */
@@ -100,6 +100,8 @@ export interface Message {
   readonly isHomeUnknown?: true;
   /** With `isLost`: the frame's user is not its `owner`. Release 0.4 does not report it. */
   readonly isUserChanged?: true;
+  /** With `isLost`: the frame's user, as in a receipt. Release 0.5 does not report it. */
+  readonly user?: string;
   readonly updates?: readonly SessionUpdate[];
   /** The response ends here, because it was replaced or has nothing left to wait for. */
   readonly isLast?: true;
@@ -184,7 +186,23 @@ const SERIALIZERS = [
   },
 ];
 
-export const serializer: StandardRPCJsonSerializer = new StandardRPCJsonSerializer({
+/** Keeps the key `__proto__`, which oRPC leaves out of the JSON, but not out of its list of types. */
+class Serializer extends StandardRPCJsonSerializer {
+  override serialize(...args: Parameters<StandardRPCJsonSerializer['serialize']>): StandardRPCJsonSerialized {
+    const [data, path = [], meta = [], maps = [], blobs = []] = args;
+    if (typeof data !== 'object' || data === null || !Object.hasOwn(data, '__proto__')) return super.serialize(...args);
+    const jsonOf = (key: string, value: unknown): unknown =>
+      this.serialize(value, [...path, key], meta, maps, blobs)[0];
+    return [
+      Object.fromEntries(Object.entries(data).map(([key, value]) => [key, jsonOf(key, value)])),
+      meta,
+      maps,
+      blobs,
+    ];
+  }
+}
+
+export const serializer: StandardRPCJsonSerializer = new Serializer({
   customJsonSerializers: SERIALIZERS,
 });
 

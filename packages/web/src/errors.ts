@@ -32,6 +32,8 @@ export const invalid = (message: string): Error => webError('TROUPE_WEB_REQUEST_
 export const notFound = (): Error =>
   webError('TROUPE_WEB_NOT_FOUND', 'The gateway has no such route. Its routes are listed in openapi.json.');
 
+export const tooDeep = (): Error => webError('TROUPE_WEB_TOO_LARGE', 'The input is nested too deeply. Flatten it.');
+
 export const unauthenticated = (): Error =>
   webError('TROUPE_WEB_UNAUTHENTICATED', 'The credentials are missing, wrong or expired. Sign in again.');
 

@@ -41,6 +41,9 @@ export interface UntypedRef {
   readonly stream: Record<Handler, (payload: unknown, options: object) => AsyncIterableIterator<unknown>>;
 }
 
+/** The credit of a stream. It is small because values can have any size. */
+const READ_AHEAD = 4;
+
 /** Represents any handler's name. */
 export type Handler = 'handler';
 
@@ -65,8 +68,9 @@ export function actorRoutes(system: System, definition: AnyDefinition, authorize
     (verb: 'follow' | 'stream') =>
     (handler: Handler, ...input: unknown[]) => ({
       isLive: true,
+      readAhead: READ_AHEAD,
       ...streamRoute(verb, guardOf(target, authorize, input), async function* ({ key, payload }, signal) {
-        yield* liveItems((await find(key)).stream[handler](payload, { signal }));
+        yield* liveItems((await find(key)).stream[handler](payload, { signal, credit: READ_AHEAD }));
       }),
     });
   return {

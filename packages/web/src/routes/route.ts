@@ -75,6 +75,8 @@ export interface StreamRoute extends Guard {
   readonly verb: 'follow' | 'stream';
   /** Whether the values come from a handler, so that they are lost unless they are read. */
   readonly isLive?: true;
+  /** The values that its source may buffer while the stream waits. */
+  readonly readAhead?: number;
   /** The first item has no value, and reports that later calls cannot overtake the stream. */
   open(request: Admitted, signal: AbortSignal, cursor: string | undefined): AsyncIterable<Item>;
 }

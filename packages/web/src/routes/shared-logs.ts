@@ -6,9 +6,12 @@
 import type { SavedEvent } from '@troupe/entity';
 import { threshold } from '@troupe/protocol/internal';
 import type { Item } from '../contract.ts';
+import { serializeOnce } from '../server/source.ts';
 
 /** The latest events that are kept for the slower followers of a log. */
 const RECENT_MAX = threshold('web.shared-logs.recentMax', 64, [1, 2]);
+/** The memory of those events in all logs of a route, in bytes. The oldest is forgotten first. */
+const RECENT_BYTES_MAX = threshold('web.shared-logs.recentBytesMax', 2 ** 22, [1, 1_024]);
 
 type Events = AsyncIterableIterator<SavedEvent<unknown>>;
 
@@ -36,9 +39,18 @@ interface Log {
   readonly recent: Map<string | undefined, Read>;
 }
 
+interface Kept {
+  readonly log: Log;
+  readonly after: string;
+  readonly bytes: number;
+}
+
 export class SharedLogs {
   readonly #open: (key: string, after: string | undefined) => Events;
   readonly #logs = new Map<string, Log>();
+  /** The recent reads of all logs, oldest first. */
+  readonly #kept = new Map<Read, Kept>();
+  #keptBytes = 0;
 
   constructor(open: (key: string, after: string | undefined) => Events) {
     this.#open = open;
@@ -77,7 +89,10 @@ export class SharedLogs {
     } finally {
       signal.removeEventListener('abort', abort);
       leave(log, held);
-      if (--log.followers === 0) this.#logs.delete(key);
+      if (--log.followers === 0) {
+        this.#logs.delete(key);
+        this.#forget(log.recent.values());
+      }
     }
   }
 
@@ -97,19 +112,42 @@ export class SharedLogs {
         if (done) return;
         read.item = { value: [value], cursor: (reader.cursor = value.cursor) };
         // Which event is the oldest can change, so a read without a cursor is not kept.
-        if (after !== undefined && log.followers > 1) log.recent.set(after, read);
-        if (log.recent.size > RECENT_MAX.value) log.recent.delete(log.recent.keys().next().value);
+        if (after !== undefined && log.followers > 1) this.#keep(log, after, read);
         settle();
       },
       (error: unknown) => {
         read.error = error;
         reader.hasFailed = true;
         // The log may have been erased.
-        log.recent.clear();
+        this.#forget(log.recent.values());
         settle();
       },
     );
     return read;
+  }
+
+  #keep(log: Log, after: string, read: Read): void {
+    if (log.recent.has(after)) return;
+    try {
+      // The event is in memory as a value and as text.
+      const bytes = 2 * serializeOnce(read.item as Item).bytes;
+      this.#kept.set(read, { log, after, bytes });
+      this.#keptBytes += bytes;
+    } catch {
+      // Each follower gets this error when it serializes the event.
+      return;
+    }
+    if (log.recent.set(after, read).size > RECENT_MAX.value) this.#forget(log.recent.values().take(1));
+    while (this.#keptBytes > RECENT_BYTES_MAX.value) this.#forget(this.#kept.keys().take(1));
+  }
+
+  #forget(reads: Iterable<Read>): void {
+    for (const read of reads) {
+      const { log, after, bytes } = this.#kept.get(read) as Kept;
+      this.#kept.delete(read);
+      this.#keptBytes -= bytes;
+      log.recent.delete(after);
+    }
   }
 }
 

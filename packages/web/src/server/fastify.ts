@@ -3,7 +3,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { optionInvalid } from '@troupe/actors';
 import { inboundOf, prepare, send, urlOf } from './node-http.ts';
-import type { Responder } from './responder.ts';
+import type { Outbound, Responder } from './responder.ts';
 
 interface Reply {
   readonly raw: ServerResponse;
@@ -17,6 +17,8 @@ interface Reply {
 
 type Handler = (request: { readonly raw: IncomingMessage; readonly ws?: boolean }, reply: Reply) => Promise<unknown>;
 
+type OnSend = (request: { readonly raw: IncomingMessage }, reply: Reply, payload: unknown, done: () => void) => void;
+
 interface Instance {
   readonly prefix: string;
   removeAllContentTypeParsers(): void;
@@ -25,8 +27,11 @@ interface Instance {
     parse: (request: unknown, body: unknown, done: (error: null) => void) => void,
   ): void;
   addHook(name: 'onRoute', hook: (route: { handler: Handler }) => void): void;
-  all(path: string, handler: Handler): void;
+  all(path: string, options: { onSend: OnSend }, handler: Handler): void;
 }
+
+/** Hooks derive these headers from the placeholder of a stream. */
+const ABOUT_BODY = /^(content-(length|encoding|md5|digest)|digest|etag|transfer-encoding)$/;
 
 export function fastifyPlugin(responder: Responder, app: Instance): void {
   if (!responder.sessionPath.startsWith(`${app.prefix}/`))
@@ -34,6 +39,7 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
   // The gateway reads bodies itself, within its limits. Fastify confines this to the plugin's routes.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', (_request, _body, done) => done(null));
+  const streams = new WeakMap<Reply, Outbound>();
   const answer: Handler = async (request, reply) => {
     const inbound = inboundOf(request.raw, request);
     if (!responder.hasRoute(inbound.url)) {
@@ -47,11 +53,21 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
         .code(status)
         .headers(prepare(responder, request.raw, outbound))
         .send(body);
-    // A plugin that compresses or hashes the body would hold the events back.
+    // The application's `onSend` hooks write cookies. They get a placeholder, because a plugin that compresses or hashes
+    // the body would hold the events back.
+    streams.set(reply, outbound);
+    reply.raw.once('close', () => body.link.close());
+    if (reply.raw.destroyed) body.link.close();
+    return reply.code(status).headers(outbound.headers).send('{}');
+  };
+  // The hook of a route runs after those of the application.
+  const onSend: OnSend = (request, reply, _payload, done) => {
+    const outbound = streams.get(reply);
+    if (outbound === undefined) return done();
     reply.hijack();
     for (const [name, value] of Object.entries(reply.getHeaders()))
-      if (value !== undefined) reply.raw.setHeader(name, value);
-    return await send(responder, request.raw, reply.raw, outbound);
+      if (value !== undefined && !ABOUT_BODY.test(name)) reply.raw.setHeader(name, value);
+    void send(responder, request.raw, reply.raw, outbound);
   };
   // @fastify/websocket wraps the handler of every route, and would close the gateway's upgrades.
   app.addHook('onRoute', (route) => {
@@ -61,5 +77,5 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
       return (isOwnUpgrade ? answer : wrapped).call(app, request, reply);
     };
   });
-  for (const path of responder.paths) app.all(path.slice(app.prefix.length), answer);
+  for (const path of responder.paths) app.all(path.slice(app.prefix.length), { onSend }, answer);
 }

@@ -34,7 +34,13 @@ export interface Gateway<R extends Routes = Routes> extends Disposable {
   ): void;
   /** Resolves with the OpenAPI 3.1 document of the plain routes. Authenticated users get it from `PREFIX/openapi.json`. */
   openapi(): Promise<object>;
-  /** Ends a user's streams on this gateway, so that they are authenticated and authorized again. */
+  /**
+   * Ends a user's streams on this gateway, so that they are authenticated and authorized again. A request that is in
+   * progress opens none.
+   *
+   * @param userId The `id` that `authenticate` returns. A number counts as its decimal string.
+   * @throws TROUPE_OPTION_INVALID
+   */
   disconnect(userId: string): void;
   /**
    * Ends all streams, and answers new requests with 503. Calls in flight finish. Call it before `server.close`, which

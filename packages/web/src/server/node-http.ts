@@ -1,6 +1,7 @@
 /** Connects a responder to `node:http`, and to the frameworks on it. */
 
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import { tooDeep } from '../errors.ts';
 import { alreadyRead } from './body.ts';
 import type { Inbound, Outbound, Responder } from './responder.ts';
 
@@ -12,6 +13,8 @@ export type NodeRequest = IncomingMessage & {
 };
 
 const BASE = 'http://gateway';
+/** A URL parser resolves these parts of a path. The routers of Express and Fastify do not, and neither do their guards. */
+const AMBIGUOUS = /^[^/]|^[^?#]*(\\|\/(\.|%2e){1,2}([/?#]|$))/i;
 
 export function handleNode(
   responder: Responder,
@@ -24,14 +27,18 @@ export function handleNode(
   else void responder.respond(inbound).then((outbound) => send(responder, request, response, outbound));
 }
 
-export const urlOf = (request: NodeRequest): URL =>
-  URL.parse(BASE + (request.originalUrl ?? request.url)) ?? new URL(BASE);
+/** Returns a URL without a route if the application's guards may have seen another path. */
+export function urlOf({ originalUrl, url = '' }: NodeRequest): URL {
+  const target = originalUrl ?? url;
+  return (AMBIGUOUS.test(target) ? null : URL.parse(BASE + target)) ?? new URL(BASE);
+}
 
 export const inboundOf = (request: NodeRequest, raw: unknown): Inbound => ({
   method: request.method ?? 'GET',
   url: urlOf(request),
   headers: request.headers as Inbound['headers'],
   raw,
+  message: (request as { stream?: object }).stream ?? request,
   read: () => chunksOf(request),
 });
 
@@ -53,9 +60,14 @@ export async function send(
 ): Promise<void> {
   const { status, body } = outbound;
   const headers = prepare(responder, request, outbound);
+  const protectLogout = (): void => {
+    // With its id, express-session could now save the login session as it was before the logout.
+    if (outbound.isRevoked?.()) delete request.sessionID;
+  };
   try {
     if (typeof body === 'string') {
       headers['content-length'] = String(Buffer.byteLength(body));
+      protectLogout();
       response.writeHead(status, headers).end(body);
       return;
     }
@@ -76,8 +88,7 @@ export async function send(
           resume = resolve;
         });
     }
-    // With its id, express-session could now save the login session as it was before the logout.
-    if (body.isRevoked()) delete request.sessionID;
+    protectLogout();
     // Middleware such as express-session replaces `end` with a function that takes no callback.
     response.once('finish', () => request.httpVersionMajor === 1 && responder.isClosed && socket.destroySoon());
     response.end();
@@ -97,5 +108,9 @@ function chunksOf(request: NodeRequest): ReturnType<Inbound['read']> {
   const { 'content-length': length, 'content-encoding': encoding } = request.headers;
   if (typeof body === 'string' && encoding === undefined && Buffer.byteLength(body) === Number(length))
     return [Buffer.from(body)];
-  return [body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body))];
+  try {
+    return [body instanceof Uint8Array ? body : Buffer.from(JSON.stringify(body))];
+  } catch (error) {
+    throw error instanceof RangeError ? tooDeep() : error;
+  }
 }

@@ -7,7 +7,7 @@ import type { Limits } from './options.ts';
 
 /** The memory that a call takes besides its body, in bytes. */
 const CALL_OVERHEAD = 2_048;
-/** The updates that sessions keep for their clients, in characters. */
+/** The updates that sessions keep for their clients, in bytes. */
 const BUFFERED_MAX = { total: 2 ** 26, user: 2 ** 24 } as const;
 
 export class Quotas {

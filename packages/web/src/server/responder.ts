@@ -2,32 +2,33 @@
 
 import { optionInvalid } from '@troupe/actors';
 import type { ClientHost } from '@troupe/service-kit';
-import { type CallRequest, RPC_PATH, type StreamRequest } from '../contract.ts';
+import { type CallRequest, type Failure, RPC_PATH, type StreamRequest } from '../contract.ts';
 import { notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import type { GatewayUser, RouteTable } from '../routes/route.ts';
 import { Exchanges, isSmallFrame } from '../session/exchanges.ts';
 import { Sockets } from '../session/sockets.ts';
+import { Arrivals } from './arrivals.ts';
 import { parseJson, readBody } from './body.ts';
 import { Calls } from './calls.ts';
 import { failureOf, isTokenError, logFailure, statusOf } from './failures.ts';
-import { decodeKey, PLAIN, RPC, RPC_MALFORMED, rpcInputOf } from './formats.ts';
+import { decodeKey, type Format, PLAIN, RPC, RPC_MALFORMED, rpcInputOf } from './formats.ts';
 import type { Link } from './link.ts';
 import { documentOf } from './openapi.ts';
 import type { GatewayRequest, Settings } from './options.ts';
 import { checkOrigin } from './origins.ts';
 import { Quotas } from './quotas.ts';
-import { type Caller, Revocations } from './revocations.ts';
+import { type Caller, DISCONNECTED, Revocations } from './revocations.ts';
 import { Streams } from './streams.ts';
 
 export interface Inbound extends GatewayRequest {
   readonly method: string;
+  /** The request of `node:http`, or the stream of `node:http2`. */
+  readonly message?: object;
   readonly read: () => AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
 export interface EventStream {
   readonly link: Link;
-  /** Whether the request's user has been disconnected since it arrived. */
-  readonly isRevoked: () => boolean;
   readonly chunks: AsyncGenerator<string>;
 }
 
@@ -35,6 +36,8 @@ export interface Outbound {
   readonly status: number;
   readonly headers: Record<string, string>;
   readonly body: string | EventStream;
+  /** Whether the user of a request for streams has been disconnected since it arrived. */
+  readonly isRevoked?: () => boolean;
 }
 
 const PLAIN_PATH = /^\/(?<group>[^/]+)\/(?<key>[^/]*)\/(?<name>[^/]+)$/;
@@ -47,6 +50,7 @@ export class Responder {
   readonly #exchanges: Exchanges;
   readonly #quotas: Quotas;
   readonly #revocations = new Revocations();
+  readonly #arrivals: Arrivals;
   readonly #table: RouteTable;
   readonly #host: ClientHost;
   readonly #settings: Settings;
@@ -57,6 +61,7 @@ export class Responder {
     this.#calls = calls;
     this.#quotas = quotas;
     this.#table = table;
+    this.#arrivals = new Arrivals(this.#revocations, settings.prefix);
     this.#streams = new Streams(host, table, limits, quotas.streams, this.#revocations);
     const reportsGaps = host.defaults.get('gatewayReportsGaps');
     this.#exchanges = new Exchanges({ host, table, limits, calls, quotas, reportsGaps }, this.#revocations);
@@ -67,6 +72,11 @@ export class Responder {
 
   get isClosed(): boolean {
     return this.#streams.isClosed;
+  }
+
+  /** The number of `disconnect` calls so far. */
+  get epoch(): number {
+    return this.#revocations.epoch;
   }
 
   /** The paths that the gateway answers. A star stands for any ending. */
@@ -89,7 +99,12 @@ export class Responder {
     return this.#table.get(group)?.has(name) === true;
   }
 
-  disconnect(userId: string): void {
+  disconnect(given: unknown): void {
+    // A visitor who has not signed in can still sign out.
+    if (given === undefined || given === null) return this.#host.log.warn({}, 'gateway.disconnect got no user id');
+    if (!['string', 'number', 'bigint'].includes(typeof given))
+      throw optionInvalid('the user id of disconnect', 'the string that authenticate returns as id', given);
+    const userId = String(given);
     this.#revocations.add(userId);
     this.#streams.disconnect(userId);
     this.#exchanges.disconnect(userId);
@@ -97,6 +112,7 @@ export class Responder {
   }
 
   close(): void {
+    this.#arrivals.close();
     this.#streams.close();
     this.#exchanges.close();
     this.sockets.close();
@@ -122,7 +138,7 @@ export class Responder {
       response = request.method === 'OPTIONS' ? json(200, null) : await this.#dispatch(request, isRpc);
     } catch (error) {
       const failure = failureOf(error, this.#host.log, pathname);
-      response = json(statusOf(failure), (isRpc ? RPC : PLAIN).failure(failure));
+      response = failed(failure, isRpc ? RPC : PLAIN);
     }
     if (response.status === 429) response.headers['retry-after'] = '1';
     Object.assign(response.headers, cors);
@@ -133,10 +149,10 @@ export class Responder {
     const { method, url, headers } = request;
     const { prefix, limits } = this.#settings;
     if (this.isClosed) throw stopping();
-    const caller = { epoch: this.#revocations.epoch, user: await this.#authenticate(request) };
+    const caller = { epoch: this.#arrivals.epochOf(request), user: await this.#authenticate(request) };
     const isSession = url.pathname === this.sessionPath;
     if (method === 'GET' && url.pathname === `${prefix}/openapi.json`) return json(200, await this.openapi());
-    if (method === 'GET' && isSession && this.sockets.accept(request, caller)) return json(200, null);
+    if (method === 'GET' && isSession && this.sockets.accept(request, caller.user)) return json(200, null);
     if (isRpc && method !== 'POST') throw notFound();
     if (method !== 'POST') return await this.#route(request, caller, undefined, isRpc);
     const reservation = this.#quotas.waiting.reserve(caller.user.id);
@@ -177,15 +193,20 @@ export class Responder {
     } catch (error) {
       const failure = failureOf(error, this.#host.log, `${group}.${name}`);
       const isSafeToRetry = route.verb !== 'ask' || (route.isIdempotent && (isRpc || requestId !== undefined));
-      return json(statusOf(failure), format.failure(isSafeToRetry ? failure : { ...failure, isRetryable: false }));
+      return failed(isSafeToRetry ? failure : { ...failure, isRetryable: false }, format);
     }
   }
 
   #eventStream(caller: Caller, link: Link, chunks = link.messages()): Outbound {
     // These keep compression middleware and nginx from holding events back.
     const unbuffered = { 'cache-control': 'no-store, no-transform', 'x-accel-buffering': 'no' };
-    const body = { link, chunks, isRevoked: () => this.#revocations.lastOf(caller.user.id) > caller.epoch };
-    return { status: 200, headers: { 'content-type': 'text/event-stream', ...unbuffered }, body };
+    const isRevoked = (): boolean => this.#revocations.lastOf(caller.user.id) > caller.epoch;
+    return {
+      status: 200,
+      headers: { 'content-type': 'text/event-stream', ...unbuffered },
+      body: { link, chunks },
+      isRevoked,
+    };
   }
 
   async #authenticate({ headers, url, raw }: GatewayRequest): Promise<GatewayUser> {
@@ -205,6 +226,11 @@ export class Responder {
     return user;
   }
 }
+
+const failed = (failure: Failure, format: Format): Outbound => ({
+  ...json(statusOf(failure), format.failure(failure)),
+  isRevoked: () => failure.message === DISCONNECTED,
+});
 
 const json = (status: number, value: unknown): Outbound => ({
   status,

@@ -6,6 +6,8 @@ import type { GatewayUser } from '../routes/route.ts';
 /** Beyond this many users, all count as revoked once. That only repeats their checks. */
 const USERS_MAX = 10_000;
 
+export const DISCONNECTED = 'The user was disconnected during the request. Send it again.';
+
 /** The user of a request, and the `epoch` at which the request arrived. */
 export interface Caller {
   readonly user: GatewayUser;
@@ -29,7 +31,6 @@ export class Revocations {
 
   /** @throws TROUPE_WEB_UNAVAILABLE if the user was disconnected after the request had arrived */
   mustBeCurrent({ user, epoch }: Caller): void {
-    if (this.lastOf(user.id) > epoch)
-      throw webError('TROUPE_WEB_UNAVAILABLE', 'The user was disconnected during the request. Send it again.');
+    if (this.lastOf(user.id) > epoch) throw webError('TROUPE_WEB_UNAVAILABLE', DISCONNECTED);
   }
 }

@@ -13,11 +13,17 @@ import { logFailure, mayRetry } from './failures.ts';
 /** The bounds on the delay before a service is tried again, in milliseconds. */
 export const RETRY = { min: 50, max: 2_000 } as const;
 
+/** The memory of an update besides the characters of its text, in bytes. */
+const UPDATE_OVERHEAD = 192;
+
 export interface Serialized {
   /** The cursor of a view is the digest of its value, so a reconnect does not repeat it. */
   readonly cursor: string | undefined;
   /** The last two elements of a `SessionUpdate`, as JSON. */
   readonly text: string;
+  /** Its share of the budget. */
+  readonly bytes: number;
+  readonly replaces?: true | undefined;
   /** The outboxes that keep it. */
   holders: number;
 }
@@ -38,14 +44,13 @@ export function serialize({ value, error, cursor: given, replaces, isDone, mustC
   const content = error === undefined ? value : [error];
   const json = content === undefined ? 'null' : JSON.stringify(serializer.serialize(content).slice(0, 2));
   const cursor = replaces ? hash('sha256', json, 'base64url').slice(0, 22) : given;
-  return {
-    cursor,
-    holders: 0,
-    text: `${json},${JSON.stringify({ cursor, replaces, isDone, mustConfirm, isError: error && true })}`,
-  };
+  const text = `${json},${JSON.stringify({ cursor, replaces, isDone, mustConfirm, isError: error && true })}`;
+  // One character outside Latin-1 doubles the size of a string.
+  const bytes = UPDATE_OVERHEAD + text.length * (/[\u0100-\uffff]/.test(json) ? 2 : 1);
+  return { cursor, text, bytes, replaces, holders: 0 };
 }
 
-function serializeOnce(item: Item): Serialized {
+export function serializeOnce(item: Item): Serialized {
   const known = serializedItems.get(item);
   if (known !== undefined) return known;
   const serialized = serialize(item);

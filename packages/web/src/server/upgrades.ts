@@ -17,6 +17,7 @@ type WebSocketServer = new (
   options: object,
 ) => {
   handleUpgrade(request: IncomingMessage, socket: Socket, head: Buffer, onOpen: (socket: WebSocket) => void): void;
+  on(event: 'headers', listener: (lines: string[], request: IncomingMessage) => void): void;
 };
 
 /** Node.js records here which response is writing to a connection. */
@@ -36,6 +37,8 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
     maxPayload: sockets.messageBytesMax,
     handleProtocols: () => SOCKET_PROTOCOL,
   });
+  const cookies = new WeakMap<IncomingMessage, string[]>();
+  handshakes.on('headers', (lines, request) => lines.push(...(cookies.get(request) ?? [])));
   const isOwn = (request: IncomingMessage): boolean =>
     isHandshake(request) && urlOf(request).pathname === responder.sessionPath;
   const hasListener = (request: IncomingMessage): boolean =>
@@ -51,10 +54,15 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
     if (!isOwn(request)) return void (hasListener(request) || socket.destroy());
     // The connection's previous response has not ended, so no status can be sent.
     if (socket._httpMessage) return socket.destroySoon();
-    const forget = sockets.expect(request.headers['sec-websocket-key'], (onOpen) => {
-      finishOnClose(socket);
-      handshakes.handleUpgrade(request, socket, head, onOpen);
-    });
+    const forget = sockets.expect(request.headers['sec-websocket-key'], responder.epoch, (onOpen) =>
+      divertResponse(socket, (lines) => {
+        cookies.set(
+          request,
+          lines.filter((line) => /^set-cookie:/i.test(line)),
+        );
+        handshakes.handleUpgrade(request, socket, head, onOpen);
+      }),
+    );
     socket.once('close', forget);
     restoreAuthorization(request);
     const { bytesWritten } = socket;
@@ -82,14 +90,25 @@ const isHandshake = ({ method, headers }: IncomingMessage): boolean =>
   headers.host !== undefined &&
   (headers['transfer-encoding'] ?? headers['content-length'] ?? '0') === '0';
 
-/** Takes a connection from its response. Middleware sees that response finish when the connection closes. */
-function finishOnClose(socket: HttpSocket): void {
+/**
+ * Takes a connection from its response. Middleware sees that response finish when the connection closes.
+ *
+ * @param onHead Receives the lines of the response's head, to which middleware adds cookies until it is written.
+ */
+function divertResponse(socket: HttpSocket, onHead: (lines: string[]) => void): void {
   const response = socket._httpMessage;
-  response?.detachSocket(socket);
-  socket.once('close', () => {
-    const sink = new Writable({ write: (_chunk, _encoding, done) => done() });
-    response?.once('finish', () => sink.destroy()).assignSocket(sink as Socket);
+  if (!response) return onHead([]);
+  let hasHead = false;
+  const sink = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      if (hasHead || socket.destroyed) return done();
+      hasHead = true;
+      socket.once('close', () => done());
+      onHead(String(chunk).split('\r\n\r\n', 1).join().split('\r\n'));
+    },
   });
+  response.detachSocket(socket);
+  response.once('finish', () => sink.destroy()).assignSocket(sink as Socket);
 }
 
 /** A browser cannot set the headers of an upgrade. No other header is restored, because a proxy may have removed it. */

@@ -3,7 +3,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import { decode, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
-import { invalid, notFound, stopping, unauthenticated, webError } from '../errors.ts';
+import { invalid, notFound, stopping, tooDeep, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
 import { Link } from '../server/link.ts';
@@ -50,6 +50,7 @@ export class Exchanges {
     if (home === undefined || attached === undefined) {
       const first: Message = {
         isLost: true,
+        user: scopedId(user),
         ...(home ? !isOwner && { isUserChanged: true } : { isHomeUnknown: true }),
       };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
@@ -221,6 +222,6 @@ function operationOf(given: Operation | null): Operation<string> {
       user,
     };
   } catch {
-    throw webError('TROUPE_WEB_TOO_LARGE', 'The input is nested too deeply. Flatten it.');
+    throw tooDeep();
   }
 }

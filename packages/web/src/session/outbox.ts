@@ -14,12 +14,16 @@ export const WINDOW: Threshold = threshold('web.outbox.window', 2 ** 19, [256, 2
 const TIGHT_PERCENT = threshold('web.outbox.tightPercent', 50, [0]);
 const TIGHT_WINDOW = threshold('web.outbox.tightWindow', 2 ** 13, [256]);
 /** The share of the budget that an update takes if its text is shared or has been dropped. */
-const UPDATE_BYTES = 64;
+const UPDATE_BYTES = 128;
 
 export interface Update {
   readonly id: number;
   /** Its text is empty once it has been dropped. */
   content: Serialized;
+  /** The characters that it takes of the window. */
+  size: number;
+  /** Set if its text was dropped because the link has read a value that replaces it. */
+  isObsolete: boolean;
   /** Set for the value of a stream. */
   permission: Permission | undefined;
 }
@@ -36,7 +40,7 @@ const LAST = '"isLast":true';
 const REPLACED: Batch = [`{${LAST}}`, true];
 
 export class Outbox {
-  /** The characters of all updates. */
+  /** The characters of all updates, including obsolete ones, which the client counts too. */
   size = 0;
   /** Counts the links. Only the last may read. */
   link = 0;
@@ -45,6 +49,8 @@ export class Outbox {
   #charged = 0;
   #isTight = false;
   readonly #updates: Update[] = [];
+  /** The last value of each view that the link has read. */
+  readonly #latest = new Map<number, Update>();
   /** The serial of the last update that the client has confirmed, and of the last that the link has read. */
   #confirmed = 0;
   #read = 0;
@@ -81,18 +87,18 @@ export class Outbox {
   }
 
   push(id: number, content: Serialized, permission?: Permission): void {
-    const { length } = content.text;
-    this.#updates.push({ id, content, permission });
-    this.size += length;
-    if (this.#budget !== undefined && content.holders++ > 0) this.#budget.shared += length - UPDATE_BYTES;
-    if (this.#exceedsShare(this.charge(length))) this.#isTight = true;
+    const { text, bytes } = content;
+    this.#updates.push({ id, content, size: text.length, isObsolete: false, permission });
+    this.size += text.length;
+    if (this.#budget !== undefined && content.holders++ > 0) this.#budget.shared += bytes - UPDATE_BYTES;
+    if (this.#exceedsShare(this.charge(bytes))) this.#isTight = true;
     this.wake();
   }
 
   /** Counts bytes towards the budget, or releases them. Returns the budget's load. */
   charge(bytes: number): number {
     this.#charged += bytes;
-    assert(this.#charged >= this.size, 'every update to count towards the budget');
+    assert(this.#charged >= 0, 'an outbox to release no more than it has charged');
     return this.#budget?.add(this.#owner.userId, bytes) ?? 0;
   }
 
@@ -107,8 +113,8 @@ export class Outbox {
   drop(isAffected: (id: number) => boolean): void {
     for (const update of this.#updates) {
       if (update.permission === undefined || !isAffected(update.id)) continue;
-      this.charge(UPDATE_BYTES - this.#remove(update.content));
-      update.content = { cursor: update.content.cursor, holders: 1, text: '' };
+      this.#dropText(update);
+      this.#leaveWindow(update);
     }
     this.wake();
   }
@@ -117,9 +123,15 @@ export class Outbox {
   attach(received: number): Record<'confirmed' | 'missed', readonly Update[]> {
     assert(this.canContinue(received), 'a link to continue without a gap', { received });
     const confirmed = this.#updates.splice(0, received - this.#confirmed);
-    const load = this.charge(confirmed.reduce((bytes, { content }) => bytes - this.#remove(content), 0));
+    const load = this.charge(confirmed.reduce((bytes, { content }) => bytes - this.#unshare(content), 0));
+    // The new link does not send obsolete values, so they would never make the client confirm.
+    for (const update of [...confirmed, ...this.#updates.filter(({ isObsolete }) => isObsolete)])
+      this.#leaveWindow(update);
+    this.#latest.clear();
     assert(this.#updates.length > 0 || this.size === 0, 'an empty outbox to have no size', { size: this.size });
-    const missed = this.#updates.filter(({ permission, content }) => permission !== undefined && content.text === '');
+    const missed = this.#updates.filter(
+      ({ permission, content, isObsolete }) => permission !== undefined && content.text === '' && !isObsolete,
+    );
     for (const update of missed) update.permission = undefined;
     this.#confirmed = this.#read = received;
     this.link++;
@@ -148,15 +160,29 @@ export class Outbox {
     else deliver(this.#take(link));
   }
 
-  /** Returns the bytes that were charged for it. */
-  #remove(content: Serialized): number {
-    this.size -= content.text.length;
-    this.#unshare(content);
-    return content.text.length || UPDATE_BYTES;
+  #leaveWindow(update: Update): void {
+    this.size -= update.size;
+    update.size = 0;
   }
 
-  #unshare(content: Serialized): void {
-    if (this.#budget !== undefined && --content.holders > 0) this.#budget.shared -= content.text.length - UPDATE_BYTES;
+  #dropText(update: Update): void {
+    this.charge(UPDATE_BYTES - this.#unshare(update.content));
+    update.content = { cursor: update.content.cursor, text: '', bytes: UPDATE_BYTES, holders: 1 };
+  }
+
+  /** Returns the bytes that were charged for it. */
+  #unshare(content: Serialized): number {
+    if (this.#budget !== undefined && --content.holders > 0) this.#budget.shared -= content.bytes - UPDATE_BYTES;
+    return content.bytes;
+  }
+
+  /** Only the last value of a view needs to be sent again. */
+  #replaceWith(update: Update): void {
+    const earlier = this.#latest.get(update.id);
+    this.#latest.set(update.id, update);
+    if (earlier === undefined) return;
+    earlier.isObsolete = true;
+    this.#dropText(earlier);
   }
 
   #exceedsShare(load: number): boolean {
@@ -177,6 +203,7 @@ export class Outbox {
     for (let update = this.#next(); update !== undefined; update = this.#next()) {
       this.#read++;
       if (update.content.text !== '') updates += `${updates && ','}[${this.#read},${update.id},${update.content.text}]`;
+      if (update.content.replaces) this.#replaceWith(update);
     }
     if (this.#owner.isIdle || (this.#isTight && this.#read === this.lastSerial)) this.end();
     const ending = this.#ending === undefined ? '' : `,${this.#ending}`;

@@ -155,12 +155,13 @@ export class Session {
     if (admission.failure !== undefined) return this.#deny(entry, admission.failure);
     const { action, payload, expiresAt } = admission;
     const { host, table } = this.#surroundings;
-    const own = table.get(entry.operation.group)?.get(entry.operation.name)?.action;
+    const route = table.get(entry.operation.group)?.get(entry.operation.name);
+    const own = route?.action;
     if (isRemote ? withoutModule(action) !== withoutModule(own) : action !== own)
       return this.#deny(entry, this.#failure(notFound()));
     // The payload can depend on the user's credentials. The client opens the stream again with the new one.
     if (entry.payload !== undefined && !isDeepStrictEqual(entry.payload[0], payload))
-      return this.#deny(entry, this.#failure(lost()));
+      return this.#deny(entry, this.#failure(this.#payloadChanged(entry, route as StreamRoute)));
     entry.permission.grant(grantor);
     if (entry.payload !== undefined) this.outbox.wake();
     entry.admitted.resolve((entry.payload = [payload]));
@@ -331,7 +332,7 @@ export class Session {
     });
     let isOpen = false;
     const push: Sink['push'] = ({ value }, serialized) => {
-      if (value !== undefined) return this.#pushValue(entry, serialized);
+      if (value !== undefined) return this.#pushValue(entry, serialized, route);
       if (isOpen || entry.controller.signal.aborted) return undefined;
       if (isOvertaken && route.isLive && reportsGaps) throw gap();
       isOpen = true;
@@ -360,24 +361,39 @@ export class Session {
     }
   }
 
-  /** Returns a promise if the value must wait. It then already counts towards the budget. */
-  #pushValue(entry: Entry, value: Serialized): Promise<void> | undefined {
+  /** Returns a promise if the value must wait. It then counts towards the budget, as do the values read ahead of it. */
+  #pushValue(entry: Entry, value: Serialized, route: StreamRoute): Promise<void> | undefined {
     const { id } = entry.operation;
     if (entry.controller.signal.aborted) return undefined;
     assert(!(entry.isResumable && this.#isCut), 'no value of a view or log for an absent client');
-    if (this.#mustWait(entry)) return this.#pushLater(entry, value);
+    if (this.#mustWait(entry)) return this.#pushLater(entry, value, route);
     return void this.outbox.push(id, value, entry.permission);
   }
 
-  async #pushLater(entry: Entry, value: Serialized): Promise<void> {
-    this.outbox.charge(value.text.length);
+  async #pushLater(entry: Entry, value: Serialized, route: StreamRoute): Promise<void> {
+    const bytes = value.bytes * (1 + (route.readAhead ?? 0));
+    this.outbox.charge(bytes);
     while (!entry.controller.signal.aborted && this.#mustWait(entry)) await this.#nextChange();
-    this.outbox.charge(-value.text.length);
-    await this.#pushValue(entry, value);
+    this.outbox.charge(-bytes);
+    await this.#pushValue(entry, value, route);
   }
 
   #mustWait({ isPaused, permission }: Entry): boolean {
     return isPaused || this.outbox.isFull || !permission.isGranted(this.grantor);
+  }
+
+  /** Views, logs and progress resume without an error. */
+  #payloadChanged({ operation: { group, name } }: Entry, { isLive, verb }: StreamRoute): Error {
+    const { host, reportsGaps } = this.#surroundings;
+    if (!isLive || (verb === 'follow' && !reportsGaps)) return lost();
+    host.log.warn(
+      { route: `${group}.${name}` },
+      "a stream ended because its payload changed; leave the user's expiresAt and token out of it",
+    );
+    return webError(
+      verb === 'follow' ? 'TROUPE_WEB_STREAM_GAP' : 'TROUPE_WEB_UNAVAILABLE',
+      `The payload of '${group}.${name}' changed when the stream was authorized again, so it cannot continue. Open it again.`,
+    );
   }
 
   /** One replica's denial outweighs the grants of others. */

@@ -53,7 +53,7 @@ export class Sockets {
   readonly #exchanges: Exchanges;
   readonly #authenticate: (request: GatewayRequest) => Promise<GatewayUser>;
   /** The upgrades that are on their way through the application's guards, by their `Sec-WebSocket-Key`. */
-  readonly #expected = new Map<string | undefined, Handshake>();
+  readonly #expected = new Map<string | undefined, { readonly handshake: Handshake; readonly epoch: number }>();
   readonly #connections = new Set<Connection>();
 
   constructor(
@@ -73,20 +73,22 @@ export class Sockets {
     return 2 * this.#limits.bodyBytes + 1_024;
   }
 
-  /** Returns the function that forgets the upgrade. */
-  expect(key: string | undefined, handshake: Handshake): () => void {
-    if (key !== undefined && !this.#expected.has(key)) this.#expected.set(key, handshake);
-    return () => void (this.#expected.get(key) === handshake && this.#expected.delete(key));
+  /** Returns the function that forgets the upgrade. @param epoch The epoch of revocations at its arrival. */
+  expect(key: string | undefined, epoch: number, handshake: Handshake): () => void {
+    if (key !== undefined && !this.#expected.has(key)) this.#expected.set(key, { handshake, epoch });
+    return () => void (this.#expected.get(key)?.handshake === handshake && this.#expected.delete(key));
   }
 
   /** Completes the handshake, if the request is an upgrade. */
-  accept(request: GatewayRequest, caller: Caller): boolean {
+  accept(request: GatewayRequest, user: GatewayUser): boolean {
     const key = request.headers['sec-websocket-key'];
-    const handshake = this.#expected.get(key);
+    const expected = this.#expected.get(key);
+    if (expected === undefined) return false;
     this.#expected.delete(key);
+    const caller = { user, epoch: expected.epoch };
     const rest = { request, caller, inContext: AsyncLocalStorage.snapshot(), frames: 0, isRetired: false };
-    handshake?.((socket) => this.#serve({ socket, links: new Set(), ...rest }));
-    return handshake !== undefined;
+    expected.handshake((socket) => this.#serve({ socket, links: new Set(), ...rest }));
+    return true;
   }
 
   disconnect(userId: string): void {
