@@ -1,8 +1,9 @@
 import { once } from 'node:events';
 import { get } from 'node:http';
+import { createGateway } from 'troupe/web';
 import { expect, it } from 'vitest';
 import { until } from '../until.ts';
-import { KEPT, Room } from './definitions.fixture.ts';
+import { Counter, KEPT, Room } from './definitions.fixture.ts';
 import { serve, take } from './server.fixture.ts';
 
 it('follows 50 entities on one request, and resumes each after a cut', async () => {
@@ -175,4 +176,43 @@ it('ends its streams when the system stops, so that the server can close', async
   expect(await response.text()).toMatch(/event: error\ndata: .*"isRetryable":true/);
   expect((await curl('/room/a/post', '"x"')).status).toBe(503);
   await once(server.close(), 'close');
+});
+
+it('carries the key __proto__ as data', async () => {
+  const { ann } = await serve();
+  const entries = [['__proto__', new Date(0)]] as const;
+  const reply = await ann.room('a').ask.echo(Object.fromEntries(entries));
+  expect([Object.entries(reply), Object.getPrototypeOf(reply)]).toEqual([entries, Object.prototype]);
+});
+
+it('fails a stream whose value cannot be decoded', async () => {
+  const { clientOf, gateway } = await serve();
+  const damage = () =>
+    new TransformStream<Uint8Array, Uint8Array>({
+      transform: (chunk, output) =>
+        output.enqueue(Buffer.from(String(Buffer.from(chunk)).replace('[[0],[]]', '[[0],[[1,"missing"]]]'))),
+    });
+  const client = clientOf('ann', {
+    async fetch(request) {
+      const response = await gateway.fetch(request);
+      return new Response(response.body?.pipeThrough(damage()), response);
+    },
+  });
+  await expect(client.room('a').follow.count().next()).rejects.toThrow('cannot be decoded');
+});
+
+it("reads only a few values of an actor's stream ahead", async () => {
+  const { system } = await serve();
+  const counter = await system.spawn(Counter, undefined, { name: 'a' });
+  using gateway = createGateway(system, {
+    authenticate: () => ({ id: 'ann' }),
+    routes: (expose) => ({ counter: { pages: expose.actor(Counter, () => true).stream('pages') } }),
+  });
+  const { body } = await gateway.fetch(new Request('http://gateway/api/counter/a/pages'));
+  const reader = body?.getReader();
+  while (((await reader?.read())?.value.length ?? 0) < 1_000);
+  const probes = 100;
+  for (let count = 1; count < probes; count++) await counter.ask.add();
+  expect((await counter.ask.add()) - probes).toBeLessThan(10);
+  await reader?.cancel();
 });

@@ -1,9 +1,10 @@
 /** Hands a client's operations to its session in the order in which they were made. */
 
+import type { RunInContext } from './callers.ts';
 import type { ClientOptions, FollowOptions } from './options.ts';
 import type { PendingCall } from './pending-call.ts';
 import { Reader, type Source } from './reader.ts';
-import { type RunInContext, Scopes } from './scopes.ts';
+import { Scopes } from './scopes.ts';
 
 export class Dispatcher implements Source {
   readonly #scopes: Scopes;

@@ -18,12 +18,20 @@ export interface Entry {
   hasLaterCall?: true;
   /** The headers of a call's next attempt. At first, they are those that it was made with. */
   headers: Headers | undefined;
+  /** Whether a request has had the call's headers. */
+  isSpent?: true;
   /** Set by a renewal: the headers that are left to try before a rejection ends the call. */
   fallbacks?: Headers[] | undefined;
   /** Whether a frame may have left as the call's user. From then on the call names `user`, if that is known. */
   isTried: boolean;
   user: string | undefined;
 }
+
+const UNDECODABLE: Failure = {
+  code: 'TROUPE_WEB_INTERNAL',
+  kind: 'failed',
+  message: 'A value from the gateway cannot be decoded. Upgrade the gateway and its client.',
+};
 
 export class Operations {
   readonly entries: Map<number, Entry> = new Map();
@@ -57,7 +65,7 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader, headers?: Headers): void {
+  add(task: PendingCall | Reader, headers?: Headers, user?: string): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
@@ -65,7 +73,7 @@ export class Operations {
     }
     const id = ++this.#lastId;
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
-    const entry: Entry = { id, task, ...flags, headers, isTried: false, user: undefined };
+    const entry: Entry = { id, task, ...flags, headers, isTried: user !== undefined, user };
     this.entries.set(id, entry);
     if (task instanceof PendingCall) task.onSettled = () => this.#onSettled(entry);
     else this.#readers.set(task, entry);
@@ -77,6 +85,18 @@ export class Operations {
     this.#readers.delete(reader);
     if (typeof known === 'function') known();
     else if (known !== undefined) this.#drop(known);
+  }
+
+  /** Removes an entry that continues in another session. Returns false if it has ended. */
+  evict(entry: Entry): boolean {
+    const { id, task, mayBeAccepted } = entry;
+    if (!this.entries.has(id)) return false;
+    task.isRepeat ||= mayBeAccepted;
+    if (task instanceof PendingCall) {
+      task.isSent = false;
+      this.#drop(entry);
+    } else this.remove(task);
+    return true;
   }
 
   get acceptedCalls(): Entry[] {
@@ -115,7 +135,12 @@ export class Operations {
     const entry = this.entries.get(id);
     if (entry === undefined) return;
     const { task } = entry;
-    const value = encoded === null ? undefined : decode(encoded);
+    let value: [unknown] | undefined;
+    try {
+      value = encoded === null ? undefined : decode(encoded);
+    } catch (cause) {
+      return this.end(entry, { ...UNDECODABLE, cause });
+    }
     if (isError || item.isDone) entry.mayBeAccepted = false;
     if (mustConfirm && this.#hasSuccessor(entry)) this.#onChange(true);
     if (isError) this.#onError(entry, value?.[0] as Failure);

@@ -13,8 +13,8 @@ export interface ClientOptions {
    */
   readonly defaults?: '0.2' | '0.3' | '0.4';
   /**
-   * The headers with the credentials. A function runs again for every call and request. `isRejected` means
-   * that the last credentials were rejected or have expired, so a cached token must be renewed.
+   * The headers with the credentials. A function runs again for every call and request, and some results are not sent.
+   * `isRejected` means that the last credentials were rejected or have expired, so a cached token must be renewed.
    */
   readonly headers?:
     | Record<string, string>

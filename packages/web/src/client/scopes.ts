@@ -3,21 +3,17 @@
  * with a `headers` function that reads an `AsyncLocalStorage`. Operations share a session only if their headers agree.
  */
 
+import { type Caller, Callers, type RunInContext, runHere, type Task } from './callers.ts';
 import type { ClientOptions } from './options.ts';
 import { PendingCall } from './pending-call.ts';
-import type { Reader } from './reader.ts';
 import { Session } from './session.ts';
 import { backoff, noCredentials, type RequestFailure, Transport } from './transport.ts';
-import { areSame, identityOf, Users } from './users.ts';
-
-export type RunInContext = <T>(work: () => T) => T;
-
-type Task = PendingCall | Reader;
+import { areSame, identityOf, type Known, Users } from './users.ts';
 
 interface Scope {
   readonly session: Session;
-  /** The async context in which the session calls the headers function, and the identity that it last had. */
-  context: RunInContext;
+  readonly callers: Callers;
+  /** The identity of the headers that the session last had. */
   identity: string | undefined;
 }
 
@@ -47,7 +43,6 @@ interface Runtime {
 export const contexts: Contexts | undefined = (globalThis as Runtime).process?.getBuiltinModule?.(
   'async_hooks',
 ).AsyncLocalStorage;
-const runHere: RunInContext = (work) => work();
 
 export class Scopes {
   readonly #transport: Transport;
@@ -61,14 +56,22 @@ export class Scopes {
 
   constructor(options: ClientOptions, timeout: number) {
     const { headers } = options;
-    const users = new Users();
+    const known = new Map<string, Known>();
     this.#transport = new Transport(options);
     this.#hasFunction = typeof headers === 'function';
     this.#create = () => {
+      const callers = new Callers(this.#transport);
       const bound: ClientOptions =
-        typeof headers === 'function' ? { ...options, headers: (at) => scope.context(() => headers(at)) } : options;
-      const session = new Session(new Transport(bound), users, options, timeout);
-      const scope: Scope = { session, context: runHere, identity: undefined };
+        typeof headers === 'function' ? { ...options, headers: (at) => callers.context(() => headers(at)) } : options;
+      const session = new Session(new Transport(bound), new Users(known), options, timeout, {
+        callers,
+        move: (task, caller, current, user) => {
+          scope.identity = identityOf(current);
+          const identity = caller.headers && identityOf(caller.headers);
+          this.#addTo(this.#withIdentity(identity) ?? this.#create(), task, caller, user);
+        },
+      });
+      const scope: Scope = { session, callers, identity: undefined };
       return scope;
     };
     this.#latest = this.#create();
@@ -101,14 +104,23 @@ export class Scopes {
       const identity = headers && identityOf(headers);
       const scope = this.#find(identity) ?? ((await this.#agreesWithLatest(waiting)) ? this.#latest : this.#create());
       this.#waiting.delete(waiting);
-      if (waiting.isRemoved) continue;
-      if (scope.session.isIdle) scope.context = context;
-      scope.identity = identity;
-      if (scope !== this.#latest)
-        this.#others = [...this.#others, this.#latest].filter((each) => each !== scope && !each.session.isIdle);
-      addTo((this.#latest = scope), task, headers);
+      if (!waiting.isRemoved) this.#addTo(scope, task, { context, headers });
     }
     session.expect(false);
+  }
+
+  #addTo(scope: Scope, task: Task, caller: Caller, user?: string): void {
+    const { session, callers } = scope;
+    const { context, headers } = caller;
+    if (session.isIdle) callers.context = context;
+    callers.add(task, caller);
+    scope.identity = headers && identityOf(headers);
+    if (scope !== this.#latest)
+      this.#others = [...this.#others, this.#latest].filter((each) => each !== scope && !each.session.isIdle);
+    this.#latest = scope;
+    if (task instanceof PendingCall) task.lastFailure = headers === undefined ? task.lastFailure : undefined;
+    else task.source = session.operations;
+    session.add(task, headers, user);
   }
 
   #ask(waiting: Waiting): void {
@@ -136,18 +148,21 @@ export class Scopes {
   #find(identity: string | undefined): Scope | undefined {
     const latest = this.#latest;
     if (contexts === undefined || !this.#hasFunction) return latest;
-    const known = [latest, ...this.#others].find((each) => identity !== undefined && each.identity === identity);
-    return known ?? (latest.session.isIdle ? latest : undefined);
+    return this.#withIdentity(identity) ?? (latest.session.isIdle ? latest : undefined);
+  }
+
+  #withIdentity(identity: string | undefined): Scope | undefined {
+    return [this.#latest, ...this.#others].find((each) => identity !== undefined && each.identity === identity);
   }
 
   /** Whether the headers have changed for all contexts, as they do when a token is renewed. */
   async #agreesWithLatest(waiting: Waiting): Promise<boolean> {
     const { context, headers } = waiting;
     if (headers === undefined) return false;
-    const [own, other] = await Promise.all(
-      [context, this.#latest.context].map((each) => this.#headersIn(each, waiting)),
-    );
-    return own !== undefined && other !== undefined && areSame(own, other);
+    const latest = this.#latest;
+    const own = await this.#headersIn(context, waiting);
+    const other = await this.#headersIn(latest.callers.context, waiting);
+    return own !== undefined && other !== undefined && areSame(own, other) && latest === this.#latest;
   }
 
   /** Resolves with undefined if the function throws or takes too long, or if the call ends first. */
@@ -172,10 +187,4 @@ function fail(task: Task, failure: RequestFailure): void {
   if (task instanceof PendingCall) return task.reject(failure);
   task.source.remove(task);
   task.end(failure);
-}
-
-function addTo({ session }: Scope, task: Task, headers: Headers | undefined): void {
-  if (task instanceof PendingCall) task.lastFailure = headers === undefined ? task.lastFailure : undefined;
-  else task.source = session.operations;
-  session.add(task, headers);
 }

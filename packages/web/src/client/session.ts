@@ -1,12 +1,13 @@
 /**
  * Keeps a client's session on the gateway in step with its operations.
  *
- * One frame is in flight at a time, until its receipt. It carries the operations that have not been accepted, so they
+ * One frame with calls is in flight at a time, until its receipt. It carries the operations that have not been accepted, so they
  * arrive in order, and its response takes over the session's updates. A session ends when the client has nothing to wait
  * for. If the gateway has lost it, the operations go to a new one.
  */
 
 import { type Frame, HEARTBEAT, type Message, type Receipt } from '../contract.ts';
+import { type Caller, type Callers, runHere, type Task } from './callers.ts';
 import { type Entry, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
 import { Page } from './page.ts';
@@ -25,7 +26,17 @@ import {
   UNAUTHENTICATED,
   unanswered,
 } from './transport.ts';
-import { areSame, credentialsOf, haveSameTokens, replacing, type Users } from './users.ts';
+import {
+  areAlike,
+  areSame,
+  credentialsOf,
+  hasToken,
+  haveSameTokens,
+  type Renewal,
+  refreshed,
+  replacing,
+  type Users,
+} from './users.ts';
 
 /** The inputs in one frame, in characters. A larger operation goes alone, and over HTTP. */
 const FRAME_MAX = 2 ** 15;
@@ -63,21 +74,29 @@ interface Exchange {
   isBrief?: boolean;
   hasUpdates?: true;
   isHandingOver?: true;
+  isOvertaken?: true;
   openedAt?: number;
+}
+
+/** The callers of a session, and the function that gives an operation to another session. */
+interface Sharing {
+  readonly callers: Callers;
+  move(task: Task, caller: Caller, current: Headers, user: string | undefined): void;
 }
 
 export class Session {
   readonly operations: Operations = new Operations((isUrgent) => this.#onChange(isUrgent));
   readonly #transport: Transport;
   readonly #users: Users;
+  readonly #sharing: Sharing;
   readonly #socket: Socket;
   readonly #page: Page;
   readonly #timeout: number;
   #id = randomId();
   #home: string | undefined = undefined;
   #owner: string | undefined = undefined;
-  /** The user of the last receipt, also of an earlier session. */
-  #lastUser: string | undefined = undefined;
+  /** The last user that the gateway has reported, also to an earlier session, and the headers of that frame. */
+  #last: { readonly user: string; readonly headers: Headers } | undefined = undefined;
   #serial = 0;
   #received = 0;
   #unconfirmed = 0;
@@ -102,10 +121,11 @@ export class Session {
   /** Set from a receipt's timeout until an open response delivers one. Meanwhile, no operation depends on such a response. */
   #isOverdue = false;
 
-  constructor(transport: Transport, users: Users, options: ClientOptions, timeout: number) {
+  constructor(transport: Transport, users: Users, options: ClientOptions, timeout: number, sharing: Sharing) {
     const url = transport.urlOf('session');
     this.#transport = transport;
     this.#users = users;
+    this.#sharing = sharing;
     this.#socket = new Socket(url, options, () => this.#onChange(true));
     this.#page = new Page(url, () => this.#onPageChange());
     this.#timeout = timeout;
@@ -115,13 +135,30 @@ export class Session {
     return this.operations.isEmpty && this.#attempt === undefined;
   }
 
-  /** @param headers The result of the headers function when the operation was made. */
-  add(task: PendingCall | Reader, headers: Headers | undefined): void {
+  /**
+   * @param headers The result of the headers function when the operation was made.
+   * @param user The user of a call that another session has tried.
+   */
+  add(task: Task, headers: Headers | undefined, user?: string): void {
     const isCall = task instanceof PendingCall;
+    const attempt = this.#attempt;
+    if (this.isIdle) this.#users.renewals.clear();
     if (this.isIdle || this.#firstHeaders !== undefined) this.#firstHeaders = headers;
-    this.operations.add(task, isCall ? headers : undefined);
-    const isBlocked = this.#isOverdue && this.#attempt?.isBrief === false && !this.#attempt.isOnSocket;
+    const isBlocked = this.#isOverdue && attempt?.isBrief === false && !attempt.isOnSocket;
     if (isBlocked || (isCall && this.#page.isLeaving)) this.#stopWaiting();
+    else if (isCall && headers !== undefined && !hasToken(headers)) this.#overtake();
+    this.operations.add(task, isCall ? headers : undefined, user);
+    if (this.#mustWait) this.#pinWaitingCalls();
+  }
+
+  /** Lets a call leave with the cookie of this moment, if the frame in flight has no call that it must follow. */
+  #overtake(): void {
+    const attempt = this.#attempt;
+    if (attempt?.unsend === undefined || this.#home === undefined || this.operations.unacceptedCalls.length > 0) return;
+    // The request is not aborted yet, because its response may renew the cookie.
+    attempt.isOvertaken = true;
+    this.#watch(attempt, RECEIPT_TIMEOUT, lost);
+    this.#attempt = undefined;
   }
 
   /** Keeps the session for operations that wait for their headers, so that they stay behind a call that was given up. */
@@ -174,7 +211,8 @@ export class Session {
     try {
       for await (const text of await this.#send(exchange)) {
         if (signal.aborted) return;
-        if (exchange.session === this.#id) this.#onMessage(exchange, JSON.parse(text), text.length);
+        if (exchange.session === this.#id && !exchange.isOvertaken)
+          this.#onMessage(exchange, JSON.parse(text), text.length);
       }
       clearTimeout(exchange.timer);
       if (exchange === this.#attempt || exchange === this.#link) throw unanswered();
@@ -186,14 +224,8 @@ export class Session {
   async #send(exchange: Exchange): Promise<AsyncIterable<string>> {
     const { operations } = this;
     const { signal } = exchange.controller;
-    const known = this.#firstHeaders;
-    this.#firstHeaders = undefined;
-    const current = this.#rejected
-      ? await this.#renew(exchange, this.#rejected)
-      : (known ?? (await this.#transport.headers(false)));
+    const [batch, headers] = await this.#compose(exchange);
     signal.throwIfAborted();
-    this.#rejected = undefined;
-    const [batch, headers] = this.#prepare(exchange, current);
     const fresh = new Set(exchange.fresh);
     const expectsUpdates = batch.length + operations.calls.length > 0 || (this.#isOverdue && this.#failures > 0);
     const { isLeaving } = this.#page;
@@ -228,6 +260,7 @@ export class Session {
     this.#isDirty = false;
     this.#unconfirmed = 0;
     exchange.unsend = markSent(exchange.entries);
+    for (const entry of operations.unacceptedCalls) if (hasHeaders(entry, headers)) entry.isSpent = true;
     this.#watch(exchange, (RECEIPT_TIMEOUT + text.length / 20) * Math.min(1 + this.#failures, 4), () => {
       this.#isOverdue = true;
       return unanswered();
@@ -239,40 +272,64 @@ export class Session {
     return result.events;
   }
 
-  /** Gives new headers to the calls whose credentials were rejected, and resolves with the current ones. */
-  async #renew(exchange: Exchange, rejected: Headers): Promise<Headers> {
-    const affected = (): Entry[] =>
-      this.operations.unacceptedCalls.filter(
-        ({ headers }) => headers && credentialsOf(headers) === credentialsOf(rejected),
-      );
-    const hasCalls = affected().length > 0;
-    exchange.isRenewed = true;
-    if (!hasCalls && rejected.has('authorization') && this.#users.ownerOf(rejected) !== undefined)
-      return await this.#transport.headers(true);
-    const { current, isRenewed, attemptsFor } = await this.#users.renew(this.#transport, rejected, hasCalls);
-    exchange.controller.signal.throwIfAborted();
-    exchange.isRenewed = isRenewed;
-    for (const entry of affected()) {
-      entry.user ??= this.#users.ownerOf(entry.headers as Headers);
-      const [headers, ...fallbacks] = attemptsFor(entry.headers as Headers);
-      Object.assign(entry, { headers, fallbacks: isRenewed ? fallbacks : undefined, isTried: true });
+  /** Gets the headers of a frame, one call of the function at a time, and chooses its entries. */
+  async #compose(exchange: Exchange): Promise<[Entry[], Headers]> {
+    const { operations } = this;
+    const { signal } = exchange.controller;
+    const { callers, move } = this.#sharing;
+    const [known, rejected] = [this.#firstHeaders, this.#rejected];
+    this.#firstHeaders = undefined;
+    const renewal = rejected && (await this.#renew(exchange, rejected));
+    const current = renewal?.current ?? (rejected ? undefined : known) ?? (await this.#transport.headers(!!rejected));
+    const isOutdated = operations.unacceptedCalls.some((entry) => entry.headers && !hasHeaders(entry, current));
+    const next = isOutdated ? await this.#transport.headers(false) : current;
+    // Streams always take the current headers, and calls when they are renewed.
+    const mustCheck = (entry: Entry): boolean =>
+      (!(entry.task instanceof PendingCall) || isRejectedCall(entry, rejected)) &&
+      callers.mustCheck(entry.task, current);
+    for (const entry of operations.entries.values()) {
+      const caller = mustCheck(entry) && (await callers.check(entry.task, current, rejected));
+      signal.throwIfAborted();
+      if (caller && operations.evict(entry)) move(entry.task, caller, current, entry.user);
     }
-    return current;
+    signal.throwIfAborted();
+    for (const entry of operations.entries.values()) {
+      if (!renewal || !isRejectedCall(entry, rejected)) continue;
+      entry.user ??= this.#users.ownerOf(entry.headers as Headers);
+      const [headers, ...fallbacks] = renewal.attemptsFor(entry.headers as Headers);
+      Object.assign(entry, { headers, fallbacks: renewal.isRenewed ? fallbacks : undefined, isTried: true });
+    }
+    this.#rejected = undefined;
+    return this.#prepare(exchange, current, next);
+  }
+
+  /** Resolves with undefined if no call depends on how the headers change. */
+  async #renew(exchange: Exchange, rejected: Headers): Promise<Renewal | undefined> {
+    const hasCalls = this.operations.unaccepted.some((entry) => isRejectedCall(entry, rejected));
+    exchange.isRenewed = true;
+    if (!hasCalls && rejected.has('authorization') && this.#users.ownerOf(rejected) !== undefined) return undefined;
+    const renewal = await this.#users.renew(this.#transport, rejected, hasCalls);
+    exchange.isRenewed = renewal.isRenewed;
+    return renewal;
   }
 
   /** Chooses the entries of a frame and its headers, and notes the user of the calls that it speaks for. */
-  #prepare(exchange: Exchange, current: Headers): [Entry[], Headers] {
+  #prepare(exchange: Exchange, current: Headers, next: Headers): [Entry[], Headers] {
     const calls = this.operations.unacceptedCalls;
     for (const entry of calls) {
       const own = (entry.headers ??= current);
       this.#users.warnIfUnverified(own);
       const isRepeat = entry.isTried && !entry.fallbacks && (entry.mayBeAccepted || entry.task.isRepeat);
       if (isRepeat && entry.user && entry.user === this.#users.recall(own)) entry.headers = replacing(own, current);
+      const { headers = own, isSpent = false } = entry;
+      entry.headers = refreshed(headers, current, next, { isSpent, isPinned: isPinned(entry) });
+      if (isSpent && entry.headers !== headers) entry.user ??= this.#users.ownerOf(headers);
     }
     const [batch, headers] = this.operations.batch(this.#frameMax, current);
     exchange.fresh = calls.filter((each) => !each.isTried && haveSameTokens(each.headers as Headers, headers));
-    // A browser's cookie can change while the headers stay the same.
-    const cookieUser = headers.has('authorization') ? undefined : this.#lastUser;
+    // A browser's cookie can change while the headers stay the same. On a server, other headers may be another visitor's.
+    const isLastVisitor = this.#sharing.callers.context === runHere || areAlike(headers, this.#last?.headers);
+    const cookieUser = isLastVisitor && !hasToken(headers) ? this.#last?.user : undefined;
     for (const entry of exchange.fresh)
       Object.assign(entry, { isTried: true, user: this.#users.recall(entry.headers as Headers) ?? cookieUser });
     Object.assign(exchange, { headers, isOutdated: headers !== current });
@@ -286,7 +343,7 @@ export class Session {
   #mustGreet(batch: readonly Entry[], headers: Headers): boolean {
     const has = (verb: string): boolean => batch.some(({ task }) => task.request.verb === verb);
     if (this.#home !== undefined) return false;
-    if (has('ask') && this.#lastUser === undefined && !headers.has('authorization')) return true;
+    if (has('ask') && this.#last === undefined && !headers.has('authorization')) return true;
     // Replicas that are not in one cluster lose a session with every frame.
     return !this.#wasLost && (has('stream') || (has('follow') && has('ask')));
   }
@@ -321,15 +378,14 @@ export class Session {
     this.#link = exchange;
     this.#attempt = this.#cutAt = undefined;
     this.#home = home;
-    this.#owner = this.#lastUser = user;
+    this.#owner = user;
     this.#window = window;
     this.#rejected = undefined;
     this.#wasLost = false;
     this.#isOverdue &&= isBrief;
     this.#misses = 0;
     exchange.openedAt = performance.now();
-    this.#users.remember(headers, user);
-    for (const entry of exchange.fresh) if ((entry.isTried = hasHeaders(entry, headers))) entry.user = user;
+    this.#onUser(exchange, user);
     for (const id of exchange.closed) operations.closed.delete(id);
     for (const entry of operations.entries.values()) {
       const { task } = entry;
@@ -349,7 +405,22 @@ export class Session {
     this.#onChange(operations.unaccepted.length > 0);
   }
 
-  #onLost(exchange: Exchange, { isHomeUnknown, isUserChanged }: Message): void {
+  #onUser(exchange: Exchange, user: string): void {
+    const { headers, fresh } = exchange as Required<Exchange>;
+    this.#last = { user, headers };
+    this.#users.remember(headers, user);
+    for (const entry of fresh) entry.isTried = false;
+    this.#pinWaitingCalls();
+  }
+
+  /** A call that has to wait may leave with another user's cookie. It belongs to the user of the frame before it. */
+  #pinWaitingCalls(): void {
+    const { user, headers } = this.#last ?? {};
+    for (const entry of this.operations.unacceptedCalls)
+      if (!isPinned(entry) && areAlike(entry.headers, headers)) Object.assign(entry, { isTried: true, user });
+  }
+
+  #onLost(exchange: Exchange, { isHomeUnknown, isUserChanged, user }: Message): void {
     exchange.unsend?.();
     const link = this.#link;
     // The frame may have come from another user than the session's, whose calls have not been tried yet.
@@ -357,6 +428,8 @@ export class Session {
     // An open response shows that the session still exists, so another request may reach its replica.
     const isMiss = isHomeUnknown && link !== undefined && ++this.#misses < MISSES_MAX;
     const isHandover = !isHomeUnknown && link && !link.isHandingOver && this.operations.acceptedCalls.length > 0;
+    if (user !== undefined) this.#onUser(exchange, user);
+    else if (isUserChanged || isHandover) this.#last = undefined;
     if (exchange.isOnSocket || !(isMiss || isHandover)) this.#socket.close();
     if (isHandover) {
       link.isHandingOver = true;
@@ -386,6 +459,7 @@ export class Session {
     } else {
       this.#attempt = undefined;
       this.#isDirty = true;
+      if (exchange.unsend !== undefined) this.#pinWaitingCalls();
       if (failure.kind !== 'outcome-unknown') exchange.unsend?.();
       // Another replica cannot find the session that this frame may have created.
       else if (this.#home === undefined) this.operations.restart();
@@ -503,6 +577,11 @@ const USER_CHANGED: RequestFailure = {
   kind: 'outcome-unknown',
   message: "Another user signed in before the call was answered. Repeat it with the first user's credentials.",
 };
+
+const isPinned = ({ isTried, user }: Entry): boolean => isTried && user !== undefined;
+
+const isRejectedCall = ({ headers, isAccepted }: Entry, rejected: Headers | undefined): boolean =>
+  !isAccepted && headers !== undefined && rejected !== undefined && credentialsOf(headers) === credentialsOf(rejected);
 
 const hasHeaders = (entry: Entry, headers: Headers): boolean =>
   entry.headers !== undefined && areSame(entry.headers, headers);

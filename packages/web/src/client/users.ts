@@ -9,7 +9,10 @@
 import type { Transport } from './transport.ts';
 
 /** These headers differ for each request, and name no user. */
-const TRACING = /(trace(parent|state|-?id|-context)?|baggage|request-id|correlation-id)$/;
+const TRACING =
+  /(trace|baggage|request-id|correlation-id)$|^ot-baggage-|trace(r?-.*)?(parent|state|context|span|sampled|flags|options|bin)(-?id)?$|tracer?-?id$/;
+/** A header whose value is this close to the current time, in milliseconds, is a timestamp. */
+const TIMESTAMP_DISTANCE = 3_600_000;
 const TOKENS = ['authorization', 'cookie'];
 /** The sets of headers and of tokens that are remembered. The oldest is forgotten first. */
 const KNOWN_MAX = 1_000;
@@ -27,12 +30,14 @@ export function identityOf(headers: Headers): string {
 
 export const areSame = (one: Headers, other: Headers): boolean => identityOf(one) === identityOf(other);
 
+export const hasToken = (headers: Headers): boolean => TOKENS.some((name) => headers.has(name));
+
 export const haveSameTokens = (one: Headers, other: Headers): boolean =>
   TOKENS.every((name) => one.get(name) === other.get(name));
 
 /** Without a standard token, any header may be the credential. */
 export const credentialsOf = (headers: Headers): string =>
-  TOKENS.some((name) => headers.has(name)) ? TOKENS.map((name) => headers.get(name)).join('\n') : identityOf(headers);
+  hasToken(headers) ? TOKENS.map((name) => headers.get(name)).join('\n') : identityOf(headers);
 
 /** Returns a call's headers with some values from `source`. The others stay, because they may select an account. */
 export const replacing = (own: Headers, source: Headers, names: readonly string[] = TOKENS): Headers =>
@@ -44,6 +49,42 @@ export const replacing = (own: Headers, source: Headers, names: readonly string[
 const differences = (one: Headers, other: Headers): string[] =>
   [...one.keys(), ...other.keys()].filter((name) => one.get(name) !== other.get(name));
 
+const isTimestamp = (value: string | null): boolean =>
+  [Number(value), Number(value) * 1_000, Date.parse(value ?? '')].some(
+    (time) => Math.abs(time - Date.now()) < TIMESTAMP_DISTANCE,
+  );
+
+const namesNoUser = (name: string, one: Headers, other: Headers): boolean =>
+  TRACING.test(name) || name.endsWith('nonce') || (isTimestamp(one.get(name)) && isTimestamp(other.get(name)));
+
+/** Whether both exist, and differ at most in tracing headers, nonces and timestamps. */
+export const areAlike = (one: Headers | undefined, other: Headers | undefined): boolean =>
+  one !== undefined && other !== undefined && differences(one, other).every((name) => namesNoUser(name, one, other));
+
+interface Attempt {
+  /** Whether a request has had the call's headers. */
+  readonly isSpent: boolean;
+  /** Whether the call names its user, so that the gateway rejects it under another. */
+  readonly isPinned: boolean;
+}
+
+/**
+ * Returns a call's headers with the current values of those that differ for each request, such as a nonce and a
+ * signature. Such a value may also be a credential, so the call takes it only if its user cannot change.
+ *
+ * @param next The result of the headers function after `current`.
+ */
+export function refreshed(own: Headers, current: Headers, next: Headers, { isSpent, isPinned }: Attempt): Headers {
+  const changed = differences(own, current);
+  const varying = changed.filter((name) => current.get(name) !== next.get(name));
+  const keepsToken = hasToken(own) && !TOKENS.some((name) => varying.includes(name));
+  const isSafe = isPinned || (isSpent && keepsToken) || varying.every((name) => namesNoUser(name, own, current));
+  if (varying.length === 0 || !isSafe) return own;
+  const names = changed.filter((name) => varying.includes(name) || namesNoUser(name, own, current));
+  if (names.length === changed.length) return current;
+  return isSpent ? replacing(own, current, names) : own;
+}
+
 export interface Renewal {
   readonly current: Headers;
   /** Whether the application was asked to renew. It is not if it had already replaced the rejected tokens. */
@@ -52,17 +93,23 @@ export interface Renewal {
   attemptsFor(own: Headers): Headers[];
 }
 
-interface Known {
+export interface Known {
   user?: string;
   /** The headers that the renewal of these credentials has changed. */
   renewed?: readonly string[];
 }
 
+/** What one session knows about credentials. */
 export class Users {
-  /** Credentials that were never accepted share their record with their renewal. */
-  readonly #known = new Map<string, Known>();
-
+  /** Credentials that were never accepted, and their renewal. Later callers may have the same ones, such as none. */
+  readonly renewals: Map<string, string> = new Map();
+  readonly #known: Map<string, Known>;
   readonly #unverified = new WeakSet<Headers>();
+
+  /** @param known The records that all sessions of a client share. */
+  constructor(known: Map<string, Known>) {
+    this.#known = known;
+  }
 
   warnIfUnverified(headers: Headers): void {
     if (this.#unverified.delete(headers)) console.warn(`Troupe: ${UNVERIFIED}`);
@@ -77,28 +124,34 @@ export class Users {
     return this.#known.get(identityOf(headers))?.user;
   }
 
-  /** Like `recall`, but it is enough that the tokens are known. */
+  /** Like `recall`, but it is enough that the tokens or their renewal are known. */
   ownerOf(headers: Headers): string | undefined {
-    return this.recall(headers) ?? this.#known.get(credentialsOf(headers))?.user;
+    const key = credentialsOf(headers);
+    return this.recall(headers) ?? this.#known.get(key)?.user ?? this.#known.get(this.renewals.get(key) ?? key)?.user;
   }
 
   /** Compares the headers before and after a renewal, to tell it from a change of user. @throws (rejects) a failure */
   async renew(transport: Transport, rejected: Headers, hasCalls: boolean): Promise<Renewal> {
-    const [before, again] = await Promise.all([transport.headers(false), transport.headers(false)]);
+    // Each call of the function may use up a refresh token, so the calls must not overlap.
+    const before = hasCalls ? await transport.headers(false) : rejected;
+    const again = hasCalls ? await transport.headers(false) : rejected;
     const nonces = differences(before, again).filter((name) => !TOKENS.includes(name));
-    const isRenewed = !hasCalls || haveSameTokens(rejected, before) || !haveSameTokens(before, again);
+    const isRenewed = haveSameTokens(rejected, before) || !haveSameTokens(before, again);
     const current = isRenewed ? await transport.headers(true) : again;
-    const record = this.#recordOf(credentialsOf(before));
-    if (record.user === undefined) this.#recordOf(credentialsOf(current), record);
+    const beforeKey = credentialsOf(before);
+    const record = this.#recordOf(beforeKey);
+    if (this.renewals.size >= KNOWN_MAX) this.renewals.clear();
+    if (record.user === undefined) this.renewals.set(beforeKey, credentialsOf(current));
     const changed = differences(before, current);
     if (changed.length > 0) record.renewed = changed;
     const attemptsFor = (own: Headers): Headers[] => {
-      const known = this.#known.get(credentialsOf(replacing(own, before, nonces)));
+      const key = credentialsOf(replacing(own, before, nonces));
+      const known = this.#known.get(key);
       // New tokens are tried alone first, because the user may have selected another account during the renewal.
       const tokens = replacing(own, current);
       const all = replacing(tokens, current, [...changed, ...(known?.renewed ?? [])]);
       const attempts = areSame(tokens, all) ? [tokens] : [tokens, all];
-      if (known !== record && this.ownerOf(own) === undefined)
+      if (key !== beforeKey && this.renewals.get(key) !== beforeKey && this.ownerOf(own) === undefined)
         for (const each of attempts) if (!areSame(each, own)) this.#unverified.add(each);
       if (areSame(all, current)) return attempts;
       const last = new Headers(current);
@@ -108,9 +161,9 @@ export class Users {
     return { current, isRenewed, attemptsFor };
   }
 
-  #recordOf(key: string, initial = {}): Known {
+  #recordOf(key: string): Known {
     const known = this.#known;
-    const record = known.get(key) ?? initial;
+    const record = known.get(key) ?? {};
     if (known.set(key, record).size > KNOWN_MAX) known.delete(known.keys().next().value as string);
     return record;
   }

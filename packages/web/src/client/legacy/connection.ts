@@ -42,6 +42,10 @@ export class Connection {
     return this.#readers.size === 0;
   }
 
+  get readers(): ReadonlySet<Reader> {
+    return this.#readers;
+  }
+
   /** Called whenever a reader has run out of values. */
   add(reader: Reader): void {
     this.#resume?.();

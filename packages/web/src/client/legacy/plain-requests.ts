@@ -4,20 +4,26 @@
  */
 
 import { decode, serializer } from '../../contract.ts';
+import { type Caller, Callers, runHere } from '../callers.ts';
 import type { ClientOptions, FollowOptions } from '../options.ts';
 import type { PendingCall } from '../pending-call.ts';
 import { Reader, type Source } from '../reader.ts';
-import { contexts, type RunInContext } from '../scopes.ts';
+import { contexts } from '../scopes.ts';
 import { backoff, lost, type RequestFailure, type Result, Transport, UNAUTHENTICATED } from '../transport.ts';
 import { identityOf } from '../users.ts';
 import { Connection } from './connection.ts';
+
+interface Shared {
+  readonly connection: Connection;
+  readonly callers: Callers;
+}
 
 export class PlainRequests implements Source {
   readonly #transport: Transport;
   readonly #shared = this.#connect();
   readonly #hasFunction: boolean;
   /** The connections of follows, by the identity of their headers. */
-  readonly #connections = new Map<string | undefined, Connection>();
+  readonly #connections = new Map<string | undefined, Shared>();
 
   constructor(options: ClientOptions) {
     this.#transport = new Transport(options);
@@ -45,18 +51,51 @@ export class PlainRequests implements Source {
   async #addByHeaders(reader: Reader): Promise<void> {
     let isRemoved = false;
     reader.source = { add() {}, remove: () => void (isRemoved = true) };
-    const identity = await this.#transport.headers(false).then(identityOf, () => undefined);
-    if (isRemoved) return;
-    for (const [each, { isIdle }] of this.#connections) if (isIdle) this.#connections.delete(each);
-    const connection = this.#connections.get(identity) ?? this.#connect(contexts?.snapshot());
-    if (identity !== undefined) this.#connections.set(identity, connection);
-    reader.source = connection;
-    connection.add(reader);
+    const headers = await this.#transport.headers(false).catch(() => undefined);
+    if (!isRemoved) this.#join(reader, { context: contexts?.snapshot() ?? runHere, headers });
   }
 
-  /** @param context The async context of its requests. */
-  #connect(context: RunInContext = (work) => work()): Connection {
-    return new Connection((...args) => context(() => this.#post('subscribe', ...args)));
+  #join(reader: Reader, caller: Caller): void {
+    const identity = caller.headers && identityOf(caller.headers);
+    for (const [each, { connection }] of this.#connections) if (connection.isIdle) this.#connections.delete(each);
+    const shared = this.#connections.get(identity) ?? this.#share(caller);
+    if (identity !== undefined) this.#connections.set(identity, shared);
+    shared.callers.add(reader, caller);
+    reader.source = shared.connection;
+    shared.connection.add(reader);
+  }
+
+  /** Creates a connection whose requests run in the caller's context. It gives up the follows of other users. */
+  #share({ context }: Caller): Shared {
+    const callers = Object.assign(new Callers(this.#transport), { context });
+    let last: Headers | undefined;
+    const headersFor = async (isRejected: boolean): Promise<Headers> => {
+      const rejected = isRejected ? last : undefined;
+      const current = (last = await this.#transport.headers(isRejected));
+      let hasMoved = false;
+      for (const reader of connection.readers) {
+        const caller = callers.mustCheck(reader, current) && (await callers.check(reader, current, rejected));
+        if (!caller || !connection.readers.has(reader)) continue;
+        for (const [identity, each] of this.#connections)
+          if (each.callers === callers) this.#connections.delete(identity);
+        connection.remove(reader);
+        this.#join(reader, caller);
+        hasMoved = true;
+      }
+      // The request still lists the follows that have moved.
+      if (hasMoved) throw lost();
+      return current;
+    };
+    const connection: Connection = new Connection((streams, signal, isRejected) =>
+      context(() => this.#post('subscribe', streams, signal, headersFor(isRejected))),
+    );
+    return { connection, callers };
+  }
+
+  #connect(): Connection {
+    return new Connection((streams, signal, isRejected) =>
+      this.#post('subscribe', streams, signal, this.#transport.headers(isRejected)),
+    );
   }
 
   /** Sends a call immediately, and repeats it until it is settled. Never rejects. */
@@ -70,7 +109,13 @@ export class PlainRequests implements Source {
       const isRejected = call.lastFailure?.code === UNAUTHENTICATED;
       const request = { key, input: decode(JSON.parse(input))[0], requestId, isRepeat: call.isRepeat };
       const result = await Promise.race([
-        this.#post(`ask/${group}/${name}`, request, stop.signal, isRejected, () => (call.isSent = true)),
+        this.#post(
+          `ask/${group}/${name}`,
+          request,
+          stop.signal,
+          this.#transport.headers(isRejected),
+          () => (call.isSent = true),
+        ),
         settled,
       ]);
       if (call.isSettled) return;
@@ -94,11 +139,11 @@ export class PlainRequests implements Source {
     path: string,
     input: unknown,
     signal: AbortSignal,
-    isRejected: boolean,
+    pendingHeaders: Promise<Headers>,
     onSend?: () => void,
   ): Promise<Result> {
     const [json, meta] = serializer.serialize(input);
-    return await this.#transport.headers(isRejected).then(
+    return await pendingHeaders.then(
       (headers) => {
         // A replaced `fetch` may ignore the signal.
         if (signal.aborted) return { failure: lost() };
