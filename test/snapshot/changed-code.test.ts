@@ -1,5 +1,6 @@
 /** A snapshot of one version of an application is restored into the next. */
 
+import { openSnapshot } from '@troupe/snapshot';
 import { createSystem, defineActor, type RefOf, type System, type SystemSnapshot } from 'troupe';
 import type { ActorWorld } from 'troupe/sim';
 import { ActorAddress, decodeSnapshot, encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
@@ -102,6 +103,18 @@ describe('handlers', () => {
 });
 
 describe('a state', () => {
+  it('with a version gives its file a format that earlier releases reject', async () => {
+    const formatOf = (snapshot: SystemSnapshot): unknown =>
+      (openSnapshot(encodeSnapshot(snapshot), 'system') as { version: unknown }).version;
+    await using system = await createSystem({ defaults: '0.4' });
+    await system.spawn(v1.Shelf);
+    expect(formatOf(await system.snapshot())).toBe(7);
+    await system.spawn(v2.Shelf);
+    const snapshot = await system.snapshot();
+    expect([formatOf(snapshot), formatOf(relocateSnapshot(snapshot, (url) => url))]).toEqual([8, 8]);
+    expect(formatOf({ ...decodeSnapshot(encodeSnapshot(snapshot)) })).toBe(8);
+  });
+
   it('is migrated once, with the version that it had', async () => {
     await using system = await restore(await oneShelf((a) => a.ask.put('kept')));
     expect([await (await shelf(system)).ask.items(), await (await shelf(system)).ask.from()]).toEqual([['kept'], 1]);

@@ -57,6 +57,15 @@ it.each(['main', 'n1'])('keeps the start order of the children of a supervisor o
   expect(names).toEqual([0, 1, 3, 4, 5, 6, 7].map((at) => `child${at}`));
 });
 
+it('encodes the orders so that the decoded snapshot equals the original', async () => {
+  await simulateActors({ nodes: 2 }, async (system) => {
+    await system.spawn(Journal, undefined, { name: 'journal', node: 'n1' });
+    for (const each of await shuffled(system, ['n2', 'main', 'n1'])) await each.ask.subscribe();
+    const snapshot = { ...(await system.snapshot()) };
+    expect({ ...decodeSnapshot(encodeSnapshot(snapshot)) }).toEqual(snapshot);
+  });
+});
+
 it('stops top-level actors in reverse start order', async () => {
   await afterRestore(
     async (system) => {

@@ -6,7 +6,7 @@ import { isCount, isId } from '../nodes/wire.ts';
 import { ActorAddress } from './actor-address.ts';
 import { isPiece } from './record-writer.ts';
 import type { RecordedSnapshot } from './recorded-snapshot.ts';
-import { SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
+import { SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot, WITH_STATE_VERSIONS } from './system-snapshot.ts';
 
 /** A validation failure, with its path relative to the checked value. */
 interface Wrong {
@@ -208,14 +208,14 @@ const snapshot = fields({
 
 /** Validates the encoded form of a snapshot, without decoding its records. @throws TROUPE_SNAPSHOT_INVALID */
 export function mustBeRecorded(value: unknown): RecordedSnapshot {
-  mustBeOne(value);
+  mustBeOne(value, [SYSTEM_SNAPSHOT_VERSION, WITH_STATE_VERSIONS]);
   must('snapshot', recorded, value);
   return value as RecordedSnapshot;
 }
 
 /** Validates a snapshot, including all its actors and messages. @throws TROUPE_SNAPSHOT_INVALID */
 export function mustBeSnapshot(value: unknown): SystemSnapshot {
-  mustBeOne(value);
+  mustBeOne(value, [SYSTEM_SNAPSHOT_VERSION]);
   must('snapshot', snapshot, value);
   const { nodes, definitions, actors } = value as SystemSnapshot;
   const names = new Set<string>();
@@ -245,14 +245,14 @@ export function mustBeSnapshot(value: unknown): SystemSnapshot {
 export const checkActor = (value: unknown, path: string): void => must(path, actor, value);
 export const checkInFlight = (value: unknown, path: string): void => must(path, inFlight, value);
 
-function mustBeOne(value: unknown): void {
+function mustBeOne(value: unknown, versions: readonly unknown[]): void {
   const { kind, version } = (value ?? {}) as { readonly kind?: unknown; readonly version?: unknown };
   if (kind !== 'system-snapshot')
     throw invalid('the snapshot', 'a result of system.snapshot() or decodeSnapshot', described(value));
-  if (version !== SYSTEM_SNAPSHOT_VERSION)
+  if (!versions.includes(version))
     throw invalid(
       'the version of the snapshot',
-      `${SYSTEM_SNAPSHOT_VERSION}, which this version of Troupe writes`,
+      `${versions.join(' or ')}, which this version of Troupe writes`,
       described(version),
     );
 }

@@ -5,7 +5,7 @@
 
 import { DATA, isCount, MAIN_NODE } from '../nodes/wire.ts';
 import { ActorAddress, actorText, keyOf } from './actor-address.ts';
-import { type DetailsOfActor, type NodeOrder, UNRANKED } from './actor-details.ts';
+import { type ActorDetails, type NodeOrder, UNRANKED } from './actor-details.ts';
 import type { ActorRecord, FlightRecord } from './actor-record.ts';
 import { checkActor, checkInFlight, invalid } from './check-snapshot.ts';
 import { recordsOf } from './read-records.ts';
@@ -45,7 +45,7 @@ class Reader {
   private readonly definitions = new Map<string, DefinitionSnapshot>();
   private readonly actors: ActorSnapshot[] = [];
   private readonly channels = new Map<string, Channel>();
-  private readonly details = new Map<string, DetailsOfActor>();
+  private readonly details = new Map<string, ActorDetails>();
 
   constructor(recorded: RecordedSnapshot) {
     this.recorded = recorded;
@@ -76,8 +76,16 @@ class Reader {
         (a, b) => place(a.from) - place(b.from) || place(a.to) - place(b.to) || (a.lane < b.lane ? 1 : -1),
       ),
       suspended,
-      details: this.details.size === 0 ? undefined : [...this.details.values()],
+      details: this.details.size === 0 ? undefined : this.detailsInOrder(),
     };
+  }
+
+  /** The order is that of the actors, so that a snapshot equals its encoded and decoded copy. */
+  private detailsInOrder(): Contents['details'] {
+    return this.actors.flatMap(({ node, id }) => {
+      const details = this.details.get(keyOf({ node, id }));
+      return details === undefined ? [] : { ...details, node, id };
+    });
   }
 
   /** Adds the positions in the nodes' tables to the details of the actors. */
@@ -97,7 +105,7 @@ class Reader {
       const start = starts.get(actor);
       const offers = keys.map((key) => ranks.get(`${actor} ${key}`) ?? UNRANKED);
       if (start === undefined && offers.length === 0) continue;
-      this.details.set(actor, { ...this.details.get(actor), node, id, ...(start && { start }), offers });
+      this.details.set(actor, { ...this.details.get(actor), ...(start && { start }), offers });
     }
   }
 
@@ -139,9 +147,7 @@ class Reader {
     };
     checkActor(actor, 'an actor');
     this.actors.push(actor as ActorSnapshot);
-    if (record.details === undefined) return;
-    const details = { ...record.details, node, id: id as number };
-    this.details.set(keyOf(details), details);
+    if (record.details !== undefined) this.details.set(keyOf({ node, id: id as number }), record.details);
   }
 
   private takeMessage(node: string, { channel: number, ...message }: FlightRecord): void {

@@ -13,7 +13,7 @@ import { type Piece, RecordWriter } from './record-writer.ts';
 import { RecordedAddresses } from './recorded-refs.ts';
 import { isAsRecorded, originOf, type RecordedNode, type RecordedSnapshot, snapshotOf } from './recorded-snapshot.ts';
 import { channelOf } from './snapshot-control.ts';
-import type { MessageInFlight, SystemSnapshot } from './system-snapshot.ts';
+import { type MessageInFlight, type SystemSnapshot, WITH_STATE_VERSIONS } from './system-snapshot.ts';
 
 /**
  * Returns the encoded form of a snapshot. It reuses the recorded bytes unless the contents have been accessed and so
@@ -30,7 +30,8 @@ export function recordedOf(snapshot: SystemSnapshot, inspector: ValueInspector):
 }
 
 function recordValue(snapshot: SystemSnapshot, names: readonly string[], inspector: ValueInspector): RecordedSnapshot {
-  const { kind, version, id, takenAt, nodes, definitions, actors, channels } = snapshot;
+  const { kind, id, takenAt, nodes, definitions, actors, channels } = snapshot;
+  const version = actors.some((actor) => (actor.version ?? 1) > 1) ? WITH_STATE_VERSIONS : snapshot.version;
   const references = new RecordedAddresses(names, definitions);
   const numbers = new Map(definitions.map(({ key }, number) => [key, number]));
   const detailsOf = new Map(snapshot.details?.map(({ node, id, ...details }) => [keyOf({ node, id }), { details }]));

@@ -7,11 +7,17 @@ import type { ChildPolicy } from '../supervision/policy.ts';
 import type { NodeOrder } from './actor-details.ts';
 import { type Contents, readContents } from './read-recorded.ts';
 import type { Piece } from './record-writer.ts';
-import type { DefinitionSnapshot, NodeSnapshot, SYSTEM_SNAPSHOT_VERSION, SystemSnapshot } from './system-snapshot.ts';
+import {
+  type DefinitionSnapshot,
+  type NodeSnapshot,
+  SYSTEM_SNAPSHOT_VERSION,
+  type SystemSnapshot,
+  type WITH_STATE_VERSIONS,
+} from './system-snapshot.ts';
 
 export interface RecordedSnapshot {
   readonly kind: 'system-snapshot';
-  readonly version: typeof SYSTEM_SNAPSHOT_VERSION;
+  readonly version: typeof SYSTEM_SNAPSHOT_VERSION | typeof WITH_STATE_VERSIONS;
   readonly id: string;
   readonly takenAt: number;
   /** The names of all nodes in the system, by index. */
@@ -48,7 +54,7 @@ export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !accessed.has
  * TROUPE_SNAPSHOT_INVALID if the data is malformed.
  */
 export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
-  const { kind, version, id, takenAt } = recorded;
+  const { kind, id, takenAt } = recorded;
   let read: Contents | undefined;
   const contents = (): Contents => {
     accessed.add(snapshot);
@@ -56,7 +62,7 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
   };
   const snapshot: SystemSnapshot = {
     kind,
-    version,
+    version: SYSTEM_SNAPSHOT_VERSION,
     id,
     takenAt,
     nodes: recorded.nodes.map(({ name, process: owner, lastId, stamp }) => ({

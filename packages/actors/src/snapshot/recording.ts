@@ -118,6 +118,7 @@ export class Recording {
   /** All timers are measured from this time, so that they keep their order. */
   private instant: Milliseconds = 0;
   private pieces = 0;
+  private hasVersions = false;
 
   constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools, ends: RecordingEnds) {
     this.kernel = kernel;
@@ -203,6 +204,7 @@ export class Recording {
       // An earlier release would drop the version, and the state would be migrated a second time.
       if (record.version !== undefined && tools.refs.isForOlderRelease)
         return this.refused(cell.toString(), `Its state has a version. ${UPGRADE_FIRST}`);
+      this.hasVersions ||= record.version !== undefined;
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
       // the copy.
@@ -404,6 +406,7 @@ export class Recording {
       root: root.cell?.ref.id ?? 0,
       stamp: this.stamp,
       order: this.order,
+      hasVersions: this.hasVersions,
     });
     this.ends.done(this);
   }

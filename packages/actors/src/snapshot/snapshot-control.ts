@@ -46,6 +46,8 @@ export type SnapshotMessage =
       readonly stamp: unknown;
       /** A release before 0.6 neither sends nor reads it. */
       readonly order?: NodeOrder | undefined;
+      /** Whether a recorded state has a `version`. */
+      readonly hasVersions?: boolean;
     }
   /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */
   | { readonly op: 'snapshot-refused'; readonly id: string; readonly why: AbortReason; readonly of: string }

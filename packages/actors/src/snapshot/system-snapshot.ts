@@ -17,6 +17,14 @@ import type { CoreRecord } from './core-record.ts';
 export const SYSTEM_SNAPSHOT_VERSION = 7;
 
 /**
+ * The version of an encoded snapshot in which a state has a `version`. Releases before 0.6 must reject it, because they
+ * would give that state to code that expects version 1.
+ *
+ * @internal
+ */
+export const WITH_STATE_VERSIONS = 8;
+
+/**
  * A consistent snapshot of a whole system, as returned by `system.snapshot()`. It is plain data, with an `ActorAddress`
  * in place of each ref. It can be inspected, encoded, restored, or opened in the simulator.
  *

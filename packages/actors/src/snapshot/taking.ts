@@ -13,7 +13,12 @@ import { snapshotOf } from './recorded-snapshot.ts';
 import type { Marker, MessageOf } from './snapshot-control.ts';
 import { ABORTS, type AbortReason } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
-import { type DefinitionSnapshot, SYSTEM_SNAPSHOT_VERSION, type SystemSnapshot } from './system-snapshot.ts';
+import {
+  type DefinitionSnapshot,
+  SYSTEM_SNAPSHOT_VERSION,
+  type SystemSnapshot,
+  WITH_STATE_VERSIONS,
+} from './system-snapshot.ts';
 
 /** The data received from one node so far. */
 interface Part {
@@ -45,6 +50,7 @@ export class Taking {
   /** The id of the root actor, as reported by the main node. */
   private root = 0;
   private bytes = 0;
+  private hasVersions = false;
   private isOver = false;
 
   constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: TakingEnds) {
@@ -85,7 +91,7 @@ export class Taking {
     part.pieces.push(piece);
   }
 
-  onDone(from: number, { pieces, lastId, root, stamp, order }: MessageOf<'snapshot-done'>): void {
+  onDone(from: number, { pieces, lastId, root, stamp, order, hasVersions }: MessageOf<'snapshot-done'>): void {
     const part = this.parts.get(from);
     const clock = this.clusterNames ? undefined : Causality.of(this.kernel)?.clock;
     if (part === undefined || part.lastId !== undefined || clock?.isStamp(stamp, from) === false)
@@ -96,6 +102,7 @@ export class Taking {
     else if (from === MAIN_NODE) this.root = root;
     part.lastId = lastId;
     part.order = order;
+    this.hasVersions ||= hasVersions === true;
     part.stamp = clock === undefined ? undefined : stamp;
     for (const { lastId } of this.parts.values()) if (lastId === undefined) return;
     this.over();
@@ -125,7 +132,7 @@ export class Taking {
     const { kernel, id, takenAt } = this;
     return snapshotOf({
       kind: 'system-snapshot',
-      version: SYSTEM_SNAPSHOT_VERSION,
+      version: this.hasVersions ? WITH_STATE_VERSIONS : SYSTEM_SNAPSHOT_VERSION,
       id,
       takenAt,
       names: this.clusterNames ?? [...kernel.nodes.all],
