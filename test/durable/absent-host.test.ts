@@ -19,6 +19,12 @@ const Audit = defineQueue<string>(import.meta, 'Audit');
 
 type Caller = Pick<EntityContext, 'entity'>;
 const price = (ctx: Caller): Promise<number> => ctx.entity(Price, 'tea').ask.get();
+const optionalPrice = (ctx: Caller): Promise<number> =>
+  ctx
+    .entity(Price, 'tea')
+    .ask.get(undefined, { timeout: 1_000 })
+    .catch(() => 0);
+const never = (): Promise<never> => new Promise(() => {});
 
 function defineCart(name: string, options: { timeout?: number }) {
   return defineEntity(import.meta, name, {
@@ -32,6 +38,8 @@ function defineCart(name: string, options: { timeout?: number }) {
       },
       addLater: (_state, _none: undefined, ctx): void => ctx.remind('add', 0),
       quote: (_state, _none: undefined, ctx) => price(ctx),
+      estimate: (_state, _none: undefined, ctx) => optionalPrice(ctx),
+      estimateAndHang: (_state, _none: undefined, ctx) => optionalPrice(ctx).then(() => ctx.sleep(8_000)),
       hang: (_state, _none: undefined, ctx) => ctx.sleep(8_000),
       total: (state) => state,
     },
@@ -70,9 +78,12 @@ const Refund = defineWorkflow(
   },
   { parkOnError: false },
 );
+const Estimate = defineWorkflow(import.meta, 'Estimate', (flow) =>
+  flow.step('quote', ({ ctx }) => optionalPrice(ctx).then(never), { ...ONCE, timeout: 2_000 }).catch(() => 'gave up'),
+);
 
 const DEFINITIONS = {
-  shop: { entities: [Cart, HastyCart, Shop], queues: [Quotes, HastyQuotes], workflows: [Quote, Refund] },
+  shop: { entities: [Cart, HastyCart, Shop], queues: [Quotes, HastyQuotes], workflows: [Quote, Refund, Estimate] },
   prices: { entities: [Price], queues: [Audit] },
   client: { queues: [Quotes, Audit] },
 };
@@ -165,6 +176,31 @@ describe('a wait for an absent host', () => {
       },
       (world) => world.stop('shop').then(() => world.start('shop')),
     ));
+
+  it('does not excuse a timeout of work that has continued without the host', () => {
+    const handle = async (job: DeliveredMessage<Call>): Promise<unknown> => {
+      if (job.payload === 'nestedTimeout') return await job.entity(Cart, 'hangs').ask.estimateAndHang();
+      await (job.payload === 'direct' ? optionalPrice(job) : job.entity(Cart, 'replies').ask.estimate());
+      return await never();
+    };
+    return duringAbsence(
+      async ({ system, app: { queues, workflows } }) => {
+        queues.consume(Quotes, handle, { concurrency: 3 });
+        for (const call of ['direct', 'nested', 'nestedTimeout'] as const) await queues.enqueue(Quotes, call);
+        await workflows.begin(Estimate, undefined, { id: 'tea' });
+        await system.entity(HastyCart, 'sent').send.estimateAndHang();
+      },
+      async () => {},
+      async (world) => {
+        await world.sleep(5_000);
+        await world.call('shop', async ({ app: { entities, queues, workflows } }) => {
+          expect(await queues.stats(Quotes)).toMatchObject({ dead: 3 });
+          expect(await workflows.get(Estimate, 'tea')).toMatchObject({ output: 'gave up' });
+          expect(await Array.fromAsync(entities.setAside(HastyCart))).toHaveLength(1);
+        });
+      },
+    );
+  });
 
   it('ends an ask at its timeout, and does not excuse the failures of other work', () => {
     const errors: unknown[] = [];

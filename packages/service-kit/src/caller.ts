@@ -25,8 +25,8 @@ export abstract class Caller {
   hasFailed = false;
   /** Whether the code was given up, although it may still be executing. */
   isAbandoned = false;
-  /** Whether one of its calls has waited for an entity's absent host. A timeout is then not the code's fault. */
-  hasWaitedForHost = false;
+  /** The number of its calls that have waited for an absent host and not failed. With any, a timeout is not its fault. */
+  hostWaits = 0;
   /** The definition of the code, if it is a handler of an entity. */
   handler: object | undefined = undefined;
   /** The number of calls of `run` on the stack. */

@@ -39,7 +39,7 @@ export class Deadlocks {
   }
 
   onProbe(activation: Activation, probe: Work, path: readonly string[]): void {
-    probe.answer([Outcome.Value, activation.awaiting.some(({ gate }) => gate.hasWaitedForHost)]);
+    probe.answer([Outcome.Value, activation.awaiting.some(({ gate }) => gate.hostWaits > 0)]);
     if (path.length === 0) return;
     const isProbed = ({ origin }: Work): boolean => origin?.chain?.at(-1) === path.at(-1);
     for (const { work, gate } of activation.awaiting) if (isProbed(work)) this.forward(gate, path);

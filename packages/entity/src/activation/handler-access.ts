@@ -36,8 +36,8 @@ export const handlesMessage = (ctx: EntityContext): boolean => gateOf(ctx).isMes
 export const beginStep = (ctx: BackgroundContext, step: StepId, attempt: StepCalls['attempt']): StepCalls =>
   (gateOf(ctx).step = new StepCalls(gateOf(ctx), step, attempt));
 
-/** Whether one of the code's calls has waited for an absent host. */
-export const hasWaitedForHost = (ctx: BackgroundContext): boolean => gateOf(ctx).hasWaitedForHost;
+/** Whether one of the code's calls has waited for an absent host, and has not failed. */
+export const hasWaitedForHost = (ctx: BackgroundContext): boolean => gateOf(ctx).hostWaits > 0;
 
 /** Handles `forward`, with which a step hands tells over to its run. @throws TROUPE_ENTITY_TOO_LARGE */
 export const forward = (ctx: EntityContext, tells: readonly Request[]): void => forwardTells(gateOf(ctx), tells);

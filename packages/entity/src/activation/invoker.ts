@@ -125,7 +125,7 @@ export class Invoker {
     };
     const timeOut = (): void => {
       const message = `The handler '${kind}' of ${nameOf(type.name, key)} did not finish within ${type.timeout} ms, and its changes were discarded.`;
-      const data = { type: type.name, key, kind, ...hostWaitData(gate.hasWaitedForHost) };
+      const data = { type: type.name, key, kind, ...hostWaitData(gate.hostWaits > 0) };
       const error = entityError('TROUPE_ENTITY_HANDLER_TIMEOUT', message, data);
       gate.abandon(error);
       resume(true, error);

@@ -21,9 +21,9 @@ export class Revocable {
     return this.gate.signal;
   }
 
-  /** Whether one of the code's calls has waited for an absent host. */
+  /** Whether one of the code's calls has waited for an absent host, and has not failed. */
   get hasWaitedForHost(): boolean {
-    return this.gate.hasWaitedForHost;
+    return this.gate.hostWaits > 0;
   }
 
   /** Makes entities keep the code's request ids that contain `uniqueId`, for as long as this queue has the job. */

@@ -1,5 +1,6 @@
 /** One handler that may change its entity. All its changes are committed to the entity's `Contents`, or none. */
 
+import { isHostWait } from '@troupe/service-kit/internal';
 import { isTroupeFailure } from '../delivery/blame.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
 import { encodeReply } from '../delivery/requests.ts';
@@ -86,7 +87,6 @@ export class Transaction implements Invocation {
   private isBlameless(error: unknown): boolean {
     const { reads, type } = this.gate.activation;
     if (reads.failures > this.failedReads) return true;
-    if (!this.gate.isAbandoned) return isTroupeFailure(error);
-    return this.gate.hasWaitedForHost || reads.stall >= type.timeout / 2;
+    return this.gate.isAbandoned ? isHostWait(error) || reads.stall >= type.timeout / 2 : isTroupeFailure(error);
   }
 }

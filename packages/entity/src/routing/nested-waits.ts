@@ -15,16 +15,16 @@ const isDue = (checks: number): boolean => checks === 2 || checks % 5 === 3;
 export class NestedWaits<Call extends { readonly request: EntityId }> {
   private readonly kernel: BareKernel;
   private readonly probe: (entity: EntityId) => Promise<unknown>;
-  private readonly onWaiting: (call: Call) => void;
+  private readonly onProbed: (call: Call, isWaiting: boolean) => void;
   /** The calls in flight, and the number of checks that have seen each. */
   private readonly calls = new Map<Call, number>();
   private isScheduled = false;
 
   /** @param probe Resolves with true if a handler of the entity waits for a host. */
-  constructor(kernel: BareKernel, probe: NestedWaits<Call>['probe'], onWaiting: (call: Call) => void) {
+  constructor(kernel: BareKernel, probe: NestedWaits<Call>['probe'], onProbed: NestedWaits<Call>['onProbed']) {
     this.kernel = kernel;
     this.probe = probe;
-    this.onWaiting = onWaiting;
+    this.onProbed = onProbed;
   }
 
   add(call: Call): void {
@@ -34,8 +34,9 @@ export class NestedWaits<Call extends { readonly request: EntityId }> {
     if (!this.isScheduled) this.schedule();
   }
 
+  /** The handler may have given up on the host, so its wait does not excuse what the caller does next. */
   delete(call: Call): void {
-    this.calls.delete(call);
+    if (this.calls.delete(call)) this.onProbed(call, false);
   }
 
   private schedule(): void {
@@ -52,7 +53,7 @@ export class NestedWaits<Call extends { readonly request: EntityId }> {
     for (const calls of Map.groupBy(due, ({ request }) => `${request.type}/${request.key}`).values())
       this.probe((calls[0] as Call).request).then(
         (isWaiting) => {
-          if (isWaiting === true) for (const call of calls) if (this.calls.delete(call)) this.onWaiting(call);
+          for (const call of calls) if (this.calls.has(call)) this.onProbed(call, isWaiting === true);
         },
         () => {},
       );

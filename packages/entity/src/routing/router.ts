@@ -49,7 +49,7 @@ export interface Request {
   readonly timeout: number;
   readonly origin?: Origin | undefined;
   /** The handler, step or job that waits for the reply. */
-  caller?: { hasWaitedForHost: boolean } | undefined;
+  caller?: { hostWaits: number } | undefined;
 }
 
 interface Pending {
@@ -116,7 +116,7 @@ export class Router implements KernelListener {
     this.nested = new NestedWaits(
       kernel,
       async ({ type, key }) => (await this.call({ type, key, ...probe })).value,
-      onHostAbsent,
+      setHostWait,
     );
   }
 
@@ -246,7 +246,7 @@ export class Router implements KernelListener {
     const { signal } = pending.call;
     pending.call.beginAttempt();
     pipeline.inFlight++;
-    if (pending.request.caller !== undefined) this.nested.add(pending);
+    if (pending.request.caller !== undefined && !pending.hasWaitedForHost) this.nested.add(pending);
     const isRemote = this.kernel.nodes.isRemote((route.host as unknown as ActorRef).nodeIndex);
     const sent = isRemote ? { pipeline, route, pending } : undefined;
     if (sent !== undefined) this.remote.add(route.host, sent);
@@ -302,7 +302,7 @@ export class Router implements KernelListener {
     } else {
       this.settled(pipeline, pending.call);
       if (outcome === Outcome.Value) pending.resolve({ host: route.host, value });
-      else pending.reject(value);
+      else reject(pending, value);
     }
     if (this.kernel.nodes.isClosed) this.failQueued(pipeline, stopped);
     else if (pipeline.queue.length > 0) this.pump(pipeline);
@@ -330,7 +330,8 @@ export class Router implements KernelListener {
       const now = this.kernel.timers.now();
       for (const pipeline of [...this.waiting]) {
         const first = pipeline.queue[0]?.request;
-        if (first !== undefined && this.lacksHost(first.type, first.key)) pipeline.queue.forEach(onHostAbsent);
+        if (first !== undefined && this.lacksHost(first.type, first.key))
+          for (const pending of pipeline.queue) setHostWait(pending, true);
         // A stop does not wait for a host to start.
         const error = failure ?? (this.isStopping ? afterHostWait(pipeline.absence) : undefined);
         if (error !== undefined && hasNoRoute(pipeline)) this.failQueued(pipeline, () => error);
@@ -358,7 +359,7 @@ export class Router implements KernelListener {
     if (failed.length > 0) pipeline.queue = pipeline.queue.filter((pending) => !isFailed(pending));
     for (const pending of failed) {
       this.settled(pipeline, pending.call);
-      pending.reject(error(pending));
+      reject(pending, error(pending));
     }
   }
 
@@ -387,9 +388,16 @@ export const routerFor = (kernel: BareKernel, type: string): Router => partOf(ke
 const isCrowded = (pipeline: Pipeline | undefined): boolean =>
   pipeline !== undefined && pipeline.queue.length + pipeline.inFlight >= PIPELINE_RESERVE;
 
-function onHostAbsent(pending: Pending): void {
-  pending.hasWaitedForHost = true;
-  if (pending.request.caller !== undefined) pending.request.caller.hasWaitedForHost = true;
+function setHostWait(pending: Pending, hasWaited: boolean): void {
+  const { caller } = pending.request;
+  if (caller !== undefined && pending.hasWaitedForHost !== hasWaited) caller.hostWaits += hasWaited ? 1 : -1;
+  pending.hasWaitedForHost = hasWaited;
+}
+
+/** A caller that catches the error continues without the host, so a later timeout is its own. */
+function reject(pending: Pending, error: unknown): void {
+  setHostWait(pending, false);
+  pending.reject(error);
 }
 
 function hostDown(request: Request, cause?: unknown): Error {

@@ -22,8 +22,8 @@ export function isStepRejection(error: unknown): boolean {
 /** Returns the fields that mark the `data` of an error as the result of a wait for an entity's absent host. */
 export const hostWaitData = (hasWaited: boolean): { hasNoHost?: true } => (hasWaited ? { hasNoHost: true } : {});
 
-/** Whether an error has that mark. It keeps its own code, which is usually that of a timeout. */
-export const isHostWait = (error: unknown): boolean => isTroupeError(error) && error.data['hasNoHost'] === true;
+/** Whether an error or its cause has that mark. It keeps its own code, which is usually that of a timeout. */
+export const isHostWait = (error: unknown): boolean => outageIn(error)?.data['hasNoHost'] === true;
 
 /** Whether an error or its cause says that one of Troupe's services has not started or is down. */
 export const isServiceOutage = (error: unknown): boolean => outageIn(error) !== undefined;
@@ -42,7 +42,7 @@ function outageIn(error: unknown, causes: number = CAUSES_MAX): TroupeError | un
   try {
     if (isStepRejection(error)) return undefined;
     // The cause of another error of Troupe may be long past, such as the reason why a run has failed.
-    if (isTroupeError(error)) return OUTAGE.test(error.code) || isHostWait(error) ? error : undefined;
+    if (isTroupeError(error)) return OUTAGE.test(error.code) || error.data['hasNoHost'] === true ? error : undefined;
     return causes > 0 && error instanceof Error ? outageIn(error.cause, causes - 1) : undefined;
   } catch {
     return undefined;

@@ -318,7 +318,7 @@ export class Attempt {
   private outage(error: unknown, random: number): AttemptReport {
     const { name, starts, failures } = this.pending;
     const retryIn = Math.ceil(pauseAfter(OUTAGE_DELAY, starts - failures - 1) * (1 - random / 5));
-    const isHostAbsent = isHostWait(error) || (this.task !== undefined && hasWaitedForHost(this.task));
+    const isHostAbsent = isHostWait(error);
     return this.reportOf({ error: storeError(error, name), retryIn, isUncounted: true, isHostAbsent });
   }
 
