@@ -97,9 +97,10 @@ describe('a second run with the same id', () => {
   type Ids = (attempt: StepAttempt) => readonly string[];
   it.each<[string, Ids, Ids, number]>([
     ['no id beside a uniqueKey', ({ uniqueKey }) => ['bonus', uniqueKey], ({ uniqueKey }) => [uniqueKey], 3],
-    ['no id that is undone with a uniqueKey', () => ['bonus'], ({ uniqueKey }) => [uniqueKey], 1],
+    ['an id that is undone with a uniqueKey', () => ['pay-1'], ({ uniqueKey }) => [uniqueKey], 2],
     ['only the id of the compensation', () => ['pay', 'bonus'], () => ['pay'], 3],
-    ['the ids that contain the key', ({ key }) => [`${key}/1`, `${key}/2`, 'bonus'], () => ['release'], 5],
+    ['the ids that contain the key', ({ key }) => [`${key}/1`, `${key}/2`, 'bonus'], ({ key }) => [key], 5],
+    ['all ids that one call undoes', () => ['price-1', 'fee-1'], () => ['refund-1'], 4],
     ['an id that has its own undoing', () => ['pay-1'], () => ['refund-1'], 2],
   ])('repeats %s', async (_what, ofStep, ofCompensation, applied) => {
     const kit = await setUp(async (flow, fails: boolean) => {

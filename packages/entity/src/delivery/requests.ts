@@ -42,8 +42,8 @@ const WITHOUT_ATTACHMENTS = 8_192;
 const IF_UNDECLARED = 1_472;
 /** An activation keeps the encoding of its ids after this many saves. */
 const PACKED_AFTER = threshold('entity.requests.packedAfter', 4, [0]);
-/** Matches the ids that no later run repeats: those that contain a `uniqueKey`, and those of tells. */
-const UNIQUE = /-8[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}|^[\w-]{43}\/\d+$/;
+/** These match an id that contains the `uniqueKey` of a step, and the id of a step's tell. */
+const [UNIQUE_KEY, TELL_ID] = [/-8[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}/, /^[\w-]{43}\/\d+$/];
 
 /** The expired ids of jobs wait until there are this many, so that a queue gets few calls. */
 const JOBS_PER_CHECK = 32;
@@ -107,11 +107,13 @@ export class Requests {
     const isOwn = ({ 6: step }: Request): boolean => step?.[0] === entity && step[2] === name;
     const rows = [...this.recent.values().filter(isOwn), ...(this.archive?.filter(isOwn) ?? [])];
     const undoing = rows.filter(({ 6: step }) => step?.[3] === 'compensation' && step[1] === run);
-    // The `key` of a step begins with the type of its run, and pairs the step with its compensation.
-    if (undoing.some(([each]) => each === id || id.includes(`${splitId(unescapeId(entity)).type}/`))) return true;
-    // Release 0.5 promises this for pairs such as 'pay-1' and 'refund-1'.
-    const count = (some: Request[]): number => new Set(some.flatMap(([each]) => (UNIQUE.test(each) ? [] : each))).size;
-    return undoing.length > 0 && count(undoing) >= count(rows.filter(({ 6: step }) => step?.[3] === 'step'));
+    // The `key` of a step begins with the type of its run.
+    const key = `${splitId(unescapeId(entity)).type}/`;
+    const sourceOf = (each: string): string => (each.includes(key) ? key : UNIQUE_KEY.test(each) ? '' : each);
+    const ofStep = new Set(rows.flatMap(([each, , , , , , step]) => (step?.[3] === 'step' ? sourceOf(each) : [])));
+    // An id that the step has used too undoes only those calls. Any other, such as 'refund-1', undoes all, as in release 0.5.
+    const undoesAll = (each: string): boolean => !TELL_ID.test(each) && !ofStep.has(sourceOf(each));
+    return undoing.some(([each]) => each === id || id.includes(key) || undoesAll(each));
   }
 
   loadArchive(pages: NonNullable<Extras['archive']>): Promise<void> {
