@@ -177,6 +177,7 @@ async function checkRecord(kernel: BareKernel, tell: Tell, checks: RepeatChecks)
   return 'accepted';
 }
 
+/** Returns the error for a message whose signal was aborted before it was stored. */
 export const cancelledSend = (kind: string, { reason }: AbortSignal): Error =>
   createError('TROUPE_SERVICE_CANCELLED', `'${kind}' was cancelled by its signal.`, {}, reason);
 
