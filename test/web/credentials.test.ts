@@ -135,6 +135,28 @@ it.each([
   expect(new Set(sent.map((each) => each.get('x-workspace')))).toEqual(new Set(['old']));
 });
 
+it.each([
+  ['authorization', true],
+  ['x-token', false],
+])('sends the latest %s if each one revokes the last; lost response: %s', async (header, isLost) => {
+  const { clientOf, gateway } = await serve();
+  let [serial, mustLose] = [0, false];
+  const { ask } = clientOf('', {
+    headers: () => ({ [header]: `t${++serial}` }),
+    async fetch(request) {
+      if (request.headers.get(header) !== `t${serial}`) return new Response(null, { status: 401 });
+      request.headers.set('authorization', 'ann');
+      const response = await gateway.fetch(request);
+      if (!mustLose) return response;
+      mustLose = false;
+      throw new TypeError('reset');
+    },
+  }).room('a');
+  expect(await ask.post('x')).toBe(1);
+  mustLose = isLost;
+  expect(await ask.post('y')).toBe(2);
+});
+
 it('sends a signature with its own timestamp', async () => {
   const { clientOf, gateway } = await serve();
   let [serial, time] = [0, Date.now()];

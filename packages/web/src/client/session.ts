@@ -35,6 +35,7 @@ import {
   type Renewal,
   refreshed,
   replacing,
+  type Samples,
   type Users,
 } from './users.ts';
 
@@ -280,9 +281,11 @@ export class Session {
     const [known, rejected] = [this.#firstHeaders, this.#rejected];
     this.#firstHeaders = undefined;
     const renewal = rejected && (await this.#renew(exchange, rejected));
-    const current = renewal?.current ?? (rejected ? undefined : known) ?? (await this.#transport.headers(!!rejected));
-    const isOutdated = operations.unacceptedCalls.some((entry) => entry.headers && !hasHeaders(entry, current));
-    const next = isOutdated ? await this.#transport.headers(false) : current;
+    const first = renewal?.current ?? (rejected ? undefined : known) ?? (await this.#transport.headers(!!rejected));
+    const isOutdated = operations.unacceptedCalls.some((entry) => entry.headers && !hasHeaders(entry, first));
+    const samples = renewal?.samples ?? [first, isOutdated ? await this.#transport.headers(false) : first];
+    // Getting a token may revoke the one before it.
+    const current = rejected || known ? first : samples[1];
     // Streams always take the current headers, and calls when they are renewed.
     const mustCheck = (entry: Entry): boolean =>
       (!(entry.task instanceof PendingCall) || isRejectedCall(entry, rejected)) &&
@@ -300,7 +303,7 @@ export class Session {
       Object.assign(entry, { headers, fallbacks: renewal.isRenewed ? fallbacks : undefined, isTried: true });
     }
     this.#rejected = undefined;
-    return this.#prepare(exchange, current, next);
+    return this.#prepare(exchange, current, samples);
   }
 
   /** Resolves with undefined if no call depends on how the headers change. */
@@ -314,7 +317,7 @@ export class Session {
   }
 
   /** Chooses the entries of a frame and its headers, and notes the user of the calls that it speaks for. */
-  #prepare(exchange: Exchange, current: Headers, next: Headers): [Entry[], Headers] {
+  #prepare(exchange: Exchange, current: Headers, samples: Samples): [Entry[], Headers] {
     const calls = this.operations.unacceptedCalls;
     for (const entry of calls) {
       const own = (entry.headers ??= current);
@@ -322,7 +325,7 @@ export class Session {
       const isRepeat = entry.isTried && !entry.fallbacks && (entry.mayBeAccepted || entry.task.isRepeat);
       if (isRepeat && entry.user && entry.user === this.#users.recall(own)) entry.headers = replacing(own, current);
       const { headers = own, isSpent = false } = entry;
-      entry.headers = refreshed(headers, current, next, { isSpent, isPinned: isPinned(entry) });
+      entry.headers = refreshed(headers, current, samples, { isSpent, isPinned: isPinned(entry) });
       if (isSpent && entry.headers !== headers) entry.user ??= this.#users.ownerOf(headers);
     }
     const [batch, headers] = this.operations.batch(this.#frameMax, current);

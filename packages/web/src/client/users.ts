@@ -61,6 +61,9 @@ const namesNoUser = (name: string, one: Headers, other: Headers): boolean =>
 export const areAlike = (one: Headers | undefined, other: Headers | undefined): boolean =>
   one !== undefined && other !== undefined && differences(one, other).every((name) => namesNoUser(name, one, other));
 
+/** Two consecutive results of the headers function, which show the values that differ for each request. */
+export type Samples = readonly [Headers, Headers];
+
 interface Attempt {
   /** Whether a request has had the call's headers. */
   readonly isSpent: boolean;
@@ -71,12 +74,15 @@ interface Attempt {
 /**
  * Returns a call's headers with the current values of those that differ for each request, such as a nonce and a
  * signature. Such a value may also be a credential, so the call takes it only if its user cannot change.
- *
- * @param next The result of the headers function after `current`.
  */
-export function refreshed(own: Headers, current: Headers, next: Headers, { isSpent, isPinned }: Attempt): Headers {
+export function refreshed(
+  own: Headers,
+  current: Headers,
+  [one, next]: Samples,
+  { isSpent, isPinned }: Attempt,
+): Headers {
   const changed = differences(own, current);
-  const varying = changed.filter((name) => current.get(name) !== next.get(name));
+  const varying = changed.filter((name) => own.get(name) !== one.get(name) && one.get(name) !== next.get(name));
   const keepsToken = hasToken(own) && !TOKENS.some((name) => varying.includes(name));
   const isSafe = isPinned || (isSpent && keepsToken) || varying.every((name) => namesNoUser(name, own, current));
   if (varying.length === 0 || !isSafe) return own;
@@ -87,6 +93,7 @@ export function refreshed(own: Headers, current: Headers, next: Headers, { isSpe
 
 export interface Renewal {
   readonly current: Headers;
+  readonly samples: Samples | undefined;
   /** Whether the application was asked to renew. It is not if it had already replaced the rejected tokens. */
   readonly isRenewed: boolean;
   /** Returns the headers for a call's next attempts. */
@@ -158,7 +165,7 @@ export class Users {
       this.#unverified.add(last);
       return [...attempts, last];
     };
-    return { current, isRenewed, attemptsFor };
+    return { current, samples: hasCalls ? [before, again] : undefined, isRenewed, attemptsFor };
   }
 
   #recordOf(key: string): Known {
