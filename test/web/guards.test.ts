@@ -104,3 +104,15 @@ it.each(Object.entries(MOUNTS))('sends the cookies of %s with a stream and with 
     expect(cookies).toEqual([expect.stringMatching(/^login=/)]);
   expect(await take(ann.room('a').follow.count(undefined, { signal }), 1)).toEqual([0]);
 });
+
+it("sends a stream although Fastify's onSend hook throws on its placeholder", async () => {
+  const { ann, errors } = await serve({}, async (gateway) => {
+    const app = Fastify().addHook('onSend', async (request, _reply, payload: string) => {
+      request.log.info(JSON.parse(payload).json.code);
+    });
+    await app.register(gateway.fastify).ready();
+    return app.routing;
+  });
+  expect(await ann.room('a').ask.post('x')).toBe(1);
+  expect(errors).toContainEqual(expect.objectContaining({ route: 'onSend hook' }));
+});

@@ -17,7 +17,7 @@ interface Reply {
 
 type Handler = (request: { readonly raw: IncomingMessage; readonly ws?: boolean }, reply: Reply) => Promise<unknown>;
 
-type OnSend = (request: { readonly raw: IncomingMessage }, reply: Reply, payload: unknown, done: () => void) => void;
+type Hook = (request: { readonly raw: IncomingMessage }, reply: Reply, value: unknown, done: () => void) => void;
 
 interface Instance {
   readonly prefix: string;
@@ -27,7 +27,7 @@ interface Instance {
     parse: (request: unknown, body: unknown, done: (error: null) => void) => void,
   ): void;
   addHook(name: 'onRoute', hook: (route: { handler: Handler }) => void): void;
-  all(path: string, options: { onSend: OnSend }, handler: Handler): void;
+  all(path: string, options: { onSend: Hook; onError: Hook }, handler: Handler): void;
 }
 
 /** Hooks derive these headers from the placeholder of a stream. */
@@ -61,13 +61,18 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
     return reply.code(status).headers(outbound.headers).send('{}');
   };
   // The hook of a route runs after those of the application.
-  const onSend: OnSend = (request, reply, _payload, done) => {
+  const onSend: Hook = (request, reply, _payload, done) => {
     const outbound = streams.get(reply);
     if (outbound === undefined) return done();
     reply.hijack();
     for (const [name, value] of Object.entries(reply.getHeaders()))
       if (value !== undefined && !ABOUT_BODY.test(name)) reply.raw.setHeader(name, value);
     void send(responder, request.raw, reply.raw, outbound);
+  };
+  // A hook that cannot handle the placeholder must not fail the stream.
+  const onError: Hook = (request, reply, error, done) => {
+    if (streams.has(reply)) responder.logFailure(error, 'onSend hook');
+    onSend(request, reply, error, done);
   };
   // @fastify/websocket wraps the handler of every route, and would close the gateway's upgrades.
   app.addHook('onRoute', (route) => {
@@ -77,5 +82,5 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
       return (isOwnUpgrade ? answer : wrapped).call(app, request, reply);
     };
   });
-  for (const path of responder.paths) app.all(path.slice(app.prefix.length), { onSend }, answer);
+  for (const path of responder.paths) app.all(path.slice(app.prefix.length), { onSend, onError }, answer);
 }
