@@ -45,7 +45,7 @@ describe('a definition', () => {
   it.each([
     [
       { init, on: {}, mailbx: {} },
-      "only the properties init, on, behaviours, hooks, signals, mailbox, supervision, resume, rejects, lateSends, got 'mailbx'",
+      "only the properties init, on, behaviours, hooks, signals, mailbox, supervision, resume, rejects, lateSends, version, migrate, routingKeys, got 'mailbx'",
     ],
     [{ init, on: {}, restart: 'permanent' }, "got 'restart'"],
     [
