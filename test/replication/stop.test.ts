@@ -1,4 +1,4 @@
-import { plainFromBytes, plainToBytes } from 'troupe/raft';
+import { plainFromBytes, plainToBytes, type RaftHandle } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { allUp, simulateProcesses } from '../simulate.ts';
 import { ENGINES, type Machine, mainOf } from './stop.fixture.ts';
@@ -114,9 +114,33 @@ describe.each(ENGINES)('a clean stop on %s', (engine) => {
     expect((await run(cached, edited)).answer).toBe(5_001);
   });
 
+  it('keeps the past of a machine with a cache and a large snapshot', async () => {
+    const large: Machine = { ...cached, snapshot: ({ total }) => Buffer.from(`${total}`.padStart(200_000)) };
+    const edited: Machine = { ...large, apply: (state, amount) => (state.total += Math.min(amount, 1_000)) };
+    const { answer, log } = await run(large, edited, edited);
+    expect(answer).toBe(5_003);
+    expect(log).not.toMatch(/could not save/);
+  });
+
   it('has no warning for a correct snapshot', async () => {
     const { answer, log } = await run(correct, correct);
     expect(answer).toEqual([5_001, 2]);
     expect(log).not.toMatch(/keeps its log|could not save|has not agreed/);
+  });
+});
+
+it('sends a new Raft member the past of a machine with a cache, after an edit', async () => {
+  const edited: Machine = { ...cached, apply: (state, amount) => (state.total += Math.min(amount, 1_000)) };
+  await simulateProcesses({ processes: { a: mainOf('raft', cached) } }, async (world) => {
+    await allUp(world);
+    await world.call('a', ({ handle }) => handle.propose(5_000));
+    await world.upgrade('a', mainOf('raft', edited));
+    const answer = await world.call('a', async ({ handle }) => {
+      const group = handle as RaftHandle<number, null, unknown, unknown>;
+      await group.join('e', { node: 'main' });
+      await group.transferLeadership('e');
+      return await group.read(null);
+    });
+    expect(answer).toBe(5_000);
   });
 });

@@ -6,6 +6,7 @@ export {
   askCheck,
   type CheckedMember,
   type CheckRequest,
+  type FallbackUse,
   type Sample,
   type StartedMembers,
 } from './checks/check-messages.ts';

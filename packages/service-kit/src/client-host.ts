@@ -317,6 +317,11 @@ export class ClientHost implements Scheduler {
     this.kernel.use(Shutdown).beforeStage.push({ stage: STAGES.other, run: () => this.detached(hook) });
   }
 
+  /** @internal The milliseconds until a drain kills the remaining actors. Without a drain, it is Infinity. */
+  timeToStop(): number {
+    return Math.max(0, this.kernel.endsBy - this.now());
+  }
+
   /** On the main node, calls `hook` before a worker node is removed. The removal waits for it, so it must be brief. */
   beforeNodeRemoval(hook: (node: string) => Promise<unknown>): Cancel {
     const { nodeHooks } = this.kernel.use(ShutdownHooks);

@@ -16,6 +16,8 @@ export interface AgreedPosition {
 
 /** The group may lack a quorum, or have a primary of release 0.5, so the wait ends when it is idle. @units milliseconds */
 const TIMEOUT = { idle: 2_000, total: 10_000 } as const;
+/** The end of a drain is left for the replicas to stop. @units milliseconds */
+const STOP_RESERVE = 1_500;
 const POLL_MILLISECONDS = 10;
 const POLLS_PER_REQUEST = 25;
 
@@ -26,11 +28,17 @@ export async function reachCheckpoint(
   member: string,
   position: number,
 ): Promise<void> {
+  const deadline = host.now() + TIMEOUT.total;
+  const left = (): number => Math.min(deadline - host.now(), host.timeToStop() - STOP_RESERVE);
   const ask = <Reply>(id: string, kind: string): Promise<Reply | undefined> =>
-    askCheck<Reply, object>(host, find(id), { kind }, { timeout: TIMEOUT.idle });
-  const end = host.now() + TIMEOUT.total;
+    askCheck<Reply, object>(
+      host,
+      find(id),
+      { kind },
+      { timeout: Math.max(1, Math.ceil(Math.min(TIMEOUT.idle, left()))) },
+    );
   let progress = { lastExecuted: -1, at: host.now() };
-  for (let polls = 0; host.now() < Math.min(end, progress.at + TIMEOUT.idle); polls++) {
+  for (let polls = 0; left() > 0 && host.now() < progress.at + TIMEOUT.idle; polls++) {
     const agreed = await ask<AgreedPosition>(member, 'agreed-position');
     if (agreed !== undefined && agreed.position >= position) return;
     if (agreed !== undefined && (agreed.isBusy || agreed.lastExecuted > progress.lastExecuted))

@@ -5,6 +5,7 @@ import { checkDefinition, logMachine } from '@troupe/replication';
 import { logChecks } from '@troupe/replication/internal';
 import type { OpenVolume } from '@troupe/service-kit';
 import { storageHost } from '@troupe/service-kit/internal';
+import type { RunningMachine } from '@troupe/state-machine';
 import { lastIndexOf } from '../core/log/log.ts';
 import {
   RAFT_DEFAULTS,
@@ -15,6 +16,7 @@ import {
   type StateMachine,
 } from '../index.ts';
 import { raftError } from './errors.ts';
+import { withJoinSnapshot } from './join-snapshot.ts';
 import { type RaftMember, raftMember } from './member.ts';
 import { counterRaiser } from './pending-raise.ts';
 import { diskStorage } from './store/disk-storage.ts';
@@ -97,15 +99,17 @@ export function defineRaft<State, Command, Query, Result, Answer>(
     commandBytesMax,
   );
   const raiseCounters = counterRaiser(machine, sessions);
+  const checks = logChecks(
+    'raft',
+    machine,
+    ({ place }: RaftMember['Options']) => place,
+    ({ durable, volatile }: RaftMember['State']) => [volatile.lastApplied, lastIndexOf(durable.log)],
+  );
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
-    companion: logChecks(
-      'raft',
-      machine,
-      ({ place }: RaftMember['Options']) => place,
-      ({ durable, volatile }: RaftMember['State']) => [volatile.lastApplied, lastIndexOf(durable.log)],
-    ),
+    companion: (ctx, start, running: RunningMachine, state) =>
+      withJoinSnapshot(ctx, state as RaftMember['State'], checks(ctx, start, running, state)),
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk, owner }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),

@@ -43,7 +43,9 @@ export interface Verdict {
 export type CheckRequest =
   | { readonly kind: 'list-problems' }
   | { readonly kind: 'screen-commands'; readonly commands: readonly unknown[] }
-  | { readonly kind: 'applied-position' | 'stop-commands' | 'check-restore' | 'list-samples' }
+  | { readonly kind: 'applied-position' | 'stop-commands' | 'fallback-use' | 'list-samples' }
+  /** `within` is the time that the comparison may take, in milliseconds. */
+  | { readonly kind: 'check-restore'; readonly within: number }
   | { readonly kind: 'state-saved'; readonly position: number }
   | { readonly kind: 'sample-verdict'; readonly differsFrom: readonly string[] }
   | DigestRequest;
@@ -59,6 +61,14 @@ export interface RestoreChecked {
   readonly isRestorable?: boolean;
 }
 
+export interface FallbackUse {
+  readonly kind: 'fallback-use';
+  /** The position at which the fallback snapshot has replaced the replayed state, or may yet do so. */
+  readonly position: number | undefined;
+  /** Whether the replay has yet to reach that position. */
+  readonly isPending: boolean;
+}
+
 export type CheckReply =
   /** Each problem is the text after the member's name. */
   | { readonly kind: 'problems'; readonly problems: readonly string[] }
@@ -72,6 +82,7 @@ export type CheckReply =
       readonly needsReplay?: boolean;
     }
   | RestoreChecked
+  | FallbackUse
   | { readonly kind: 'samples'; readonly samples: readonly Sample[] }
   | DigestReply;
 

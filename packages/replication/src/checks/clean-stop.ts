@@ -13,7 +13,7 @@ type Ask = <Reply>(request: object) => Promise<Reply | undefined>;
 export interface StopSteps {
   /** A request that makes a member find out whether it has replayed its log, if it cannot tell otherwise. */
   readonly barrier?: object;
-  /** Runs when a member has saved its state. */
+  /** Runs when a member has saved its state. In a shutdown, the program's actors stop meanwhile. */
   readonly afterSave?: (member: string, position: number) => Promise<void>;
 }
 
@@ -22,6 +22,8 @@ const TIMEOUT = { local: 5_000, remote: 500, replay: 5_000, catchUp: 2_000, chec
 const POLL_MILLISECONDS = 10;
 /** Commands that are applied after this many saves are replayed, as after a crash. */
 const ROUNDS_MAX = 4;
+/** The share of a drain's remaining time that the restore checks may take, because the program's actors stop after them. */
+const CHECK_SHARE = 1 / 3;
 
 /**
  * Saves when the handle closes or the system stops. Call it after the members have been added to the lifetime.
@@ -36,6 +38,7 @@ export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: Sa
   let savedAt: number | undefined;
   /** A member that does not answer delays only the first round. */
   let asked = ids;
+  const afterSaves: Promise<unknown>[] = [];
   /** Returns false if no command has been applied since the last round. */
   const round = async (): Promise<boolean> => {
     if (host.isEnded || local().length === 0) return false;
@@ -43,12 +46,15 @@ export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: Sa
     const { answering, goal } = await catchUp(host, { ...members, ids: asked }, savedAt);
     asked = () => answering;
     if (goal === savedAt) return false;
+    // The members may share a thread.
+    const checkTime = (CHECK_SHARE * host.timeToStop()) / local().length;
     const saves = local().map(async (member) => {
       if (!answering.includes(member)) return;
-      const outcome = await saveMember(host, find(member), save);
+      const outcome = await saveMember(host, find(member), save, checkTime);
       if (outcome === 'failed')
         host.log.warn({ group, member }, 'a member could not save its state, so its next start replays its log');
-      else if (outcome !== 'skipped') await steps.afterSave?.(member, outcome.position);
+      else if (outcome !== 'skipped')
+        afterSaves.push(Promise.allSettled([steps.afterSave?.(member, outcome.position)]));
     });
     await Promise.all(saves);
     savedAt = goal;
@@ -66,14 +72,18 @@ export function saveAtStop(lifetime: Lifetime, members: StartedMembers, save: Sa
     return () => (running ??= lifetime.untilDone((done) => void work().then(done, done)));
   };
   const [saveNow, saveFinally] = [once(round), once(lastRounds)];
+  const finish = once(async () => {
+    await (isWhole() ? saveFinally() : saveNow());
+    await Promise.all(afterSaves);
+  });
   lifetime.defer(
     host.beforeShutdown(async (phase) => {
       if (phase !== 'stopping') return;
-      if (isWhole()) host.beforeServicesStop(saveFinally);
+      host.beforeServicesStop(finish);
       await saveNow();
     }),
   );
-  lifetime.defer(() => (isWhole() ? saveFinally() : saveNow()));
+  lifetime.defer(finish);
 }
 
 async function positionOf(host: ClientHost, member: CheckedMember | undefined, timeout: number) {
@@ -125,6 +135,7 @@ async function saveMember(
   host: ClientHost,
   member: CheckedMember | undefined,
   save: SaveState,
+  checkTime: number,
 ): Promise<{ readonly position: number } | 'skipped' | 'failed'> {
   const own = await positionOf(host, member, TIMEOUT.local);
   if (!own?.needsSave) return own === undefined || own.needsReplay ? 'failed' : 'skipped';
@@ -144,7 +155,7 @@ async function saveMember(
   };
   const isRestorable = await poll(
     TIMEOUT.check,
-    async () => (await ask<RestoreChecked>({ kind: 'check-restore' }))?.isRestorable,
+    async () => (await ask<RestoreChecked>({ kind: 'check-restore', within: checkTime }))?.isRestorable,
   );
   if (isRestorable === false) return 'skipped';
   if (!isRestorable || !(await poll(TIMEOUT.save, () => save(ask, position)))) return 'failed';

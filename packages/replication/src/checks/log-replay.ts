@@ -5,7 +5,7 @@ import type { OpenStore } from '@troupe/service-kit/internal';
 import type { MachineCommand, MachineResult, RunningMachine } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
 import { type MemberState, memberMachine } from '../member-machine.ts';
-import type { AnyMachine, CheckRequest } from './check-messages.ts';
+import type { AnyMachine, CheckRequest, FallbackUse } from './check-messages.ts';
 import { codeOf, ReplayCheck } from './replay-check.ts';
 import { RestoreCheck } from './restore-check.ts';
 
@@ -61,7 +61,12 @@ export function withReplayCheck(companion: Companion, { ctx, store, machine, run
       if (commands[at + 1]?.index !== index) replay.onResult(index, results.slice(first, (first = at + 1)));
   };
   return {
-    answer: (request: CheckRequest) => companion.answer(request) ?? replay.answer(request),
+    answer(request: CheckRequest | undefined) {
+      if (request?.kind !== 'fallback-use') return companion.answer(request) ?? replay.answer(request);
+      const isPending = current().replay !== undefined;
+      const position = isPending ? restoreCheck.pending : restoreCheck.usedAt;
+      return { kind: request.kind, position, isPending } satisfies FallbackUse;
+    },
     onApplied(command: MachineCommand, result: MachineResult) {
       companion.onApplied(command, result);
       if (result.kind === 'snapshot' && result.data !== null) restoreCheck.snapshotBytes = result.data.length;

@@ -189,7 +189,8 @@ export class ReplayCheck {
   answer(request: CheckRequest | undefined): CheckReply | undefined {
     if (this.#isStopping && COMMANDS.includes(request?.kind)) throw new Refusal('The group is stopping.');
     if (request?.kind === 'stop-commands') this.#isStopping = true;
-    else if (request?.kind === 'check-restore') return { kind: 'restore-checked', isRestorable: this.#checkRestore() };
+    else if (request?.kind === 'check-restore')
+      return { kind: 'restore-checked', isRestorable: this.#checkRestore(request.within) };
     else if (request?.kind === 'state-saved') this.#onSaved(request.position);
     else if (request?.kind !== 'applied-position') return undefined;
     const needsSave = this.#position > this.#saved && this.maySave;
@@ -203,8 +204,8 @@ export class ReplayCheck {
     this.#problems.clear();
   }
 
-  #checkRestore(): boolean {
-    if (this.#restoreCheck?.check(this.#position) ?? true) return true;
+  #checkRestore(within: number): boolean {
+    if (this.#restoreCheck?.check(this.#position, within) ?? true) return true;
     this.#hasSaved = true;
     this.#mark();
     return false;

@@ -6,10 +6,12 @@
  */
 import type { Context } from '@troupe/actors';
 import { isRecord } from '@troupe/protocol/internal';
+import { clientHost } from '@troupe/service-kit';
 import { MemoryGuard, type OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { AnyMachine } from './check-messages.ts';
-import { type Difference, differenceOf } from './state-difference.ts';
+import { readLargeValue, writeLargeValue } from './large-value.ts';
+import { type Difference, differenceOf, NO_TIME } from './state-difference.ts';
 import { hashOf } from './state-digest.ts';
 
 /** A member's state at its current position. `Whole` includes what Troupe keeps around the user's state. */
@@ -42,12 +44,18 @@ const CHECKED_BYTES_MAX = 32 << 20;
 /** An estimate of the memory that restoring and comparing take, for each byte of the snapshot. */
 const MEMORY_PER_BYTE = 8;
 
+/** An estimate of how much longer the check takes than the snapshot. A restore cannot be interrupted. */
+const CHECK_PER_SNAPSHOT_TIME = 4;
+const NO_MEMORY: Difference = { kind: 'hidden', detail: 'The memory is too short for a second copy of the state.' };
+
 const SNAPSHOT_METHODS = ['snapshot', 'restore', 'snapshotInTurns', 'restoreInTurns'] as const;
 
 /** @internal */
 export class RestoreCheck<Whole = unknown> {
   /** The size of the latest periodic or restored snapshot. */
   snapshotBytes = 0;
+  /** The position at which the fallback has replaced the replayed state. */
+  usedAt: number | undefined;
   readonly #ctx: Context;
   readonly #store: OpenStore;
   readonly #state: Restorable<Whole>;
@@ -68,7 +76,7 @@ export class RestoreCheck<Whole = unknown> {
       apply: hashOf(`${machine?.apply}`),
       snapshot: hashOf(`${SNAPSHOT_METHODS.map((method) => machine?.[method])}`),
     };
-    const bytes = store()?.get(name);
+    const bytes = readLargeValue(store(), name);
     const stored = bytes && (plainFromBytes(bytes) as Fallback);
     if (stored?.format === FORMAT) this.#fallback = stored;
   }
@@ -79,17 +87,20 @@ export class RestoreCheck<Whole = unknown> {
   }
 
   /** Returns whether a snapshot may replace the log. Otherwise it writes the fallback, which the caller must sync. */
-  check(position: number): boolean {
-    if (this.snapshotBytes > CHECKED_BYTES_MAX) return true;
+  check(position: number, within: number): boolean {
+    if (this.#isTooLarge(this.snapshotBytes)) return true;
     const state = this.#state.userState(this.#state.current());
+    const host = clientHost(this.#ctx);
+    const start = host.now();
+    const isLate = (): boolean => host.now() - start > within;
     let data: Uint8Array | undefined;
     let difference: Difference | undefined;
     try {
       data = this.#state.snapshot();
-      if (data.length > CHECKED_BYTES_MAX) return true;
-      difference = this.#hasMemoryFor(data)
-        ? differenceOf(state, this.#state.userState(this.#state.restore(data)))
-        : { kind: 'hidden', detail: 'The memory is too short for a second copy of the state.' };
+      if (this.#isTooLarge(data.length)) return true;
+      if (!this.#hasMemoryFor(data)) difference = NO_MEMORY;
+      else if (CHECK_PER_SNAPSHOT_TIME * (host.now() - start) > within) difference = NO_TIME;
+      else difference = differenceOf(state, this.#state.userState(this.#state.restore(data)), isLate);
     } catch (error) {
       difference = {
         kind: 'unusable',
@@ -110,7 +121,7 @@ export class RestoreCheck<Whole = unknown> {
       detail: difference.detail,
       data,
     };
-    this.#store()?.write({ values: { [this.#name]: plainToBytes(fallback) } });
+    writeLargeValue(this.#store(), this.#name, plainToBytes(fallback));
     return false;
   }
 
@@ -125,6 +136,7 @@ export class RestoreCheck<Whole = unknown> {
     try {
       if (!hasFailed && this.#keepsReplay(fallback)) return false;
       this.#state.replace(this.#state.restore(fallback.data));
+      this.usedAt = fallback.position;
     } catch (error) {
       if (hasFailed) throw error;
       // The machine no longer reads the format of the fallback.
@@ -141,7 +153,7 @@ export class RestoreCheck<Whole = unknown> {
   dropUpTo(position: number): void {
     if (position < (this.pending ?? 0)) return;
     this.#fallback = undefined;
-    if (this.#store()?.get(this.#name) !== undefined) this.#store()?.write({ values: { [this.#name]: null } });
+    writeLargeValue(this.#store(), this.#name, null);
   }
 
   #keepsReplay({ code, fields, hash, data }: Fallback): boolean {
@@ -150,6 +162,17 @@ export class RestoreCheck<Whole = unknown> {
     // Hidden data cannot show that the replay is right. The user has probably corrected a snapshot that omitted it.
     if (hash === null && code.apply === apply && code.snapshot !== snapshot) return true;
     return Buffer.compare(this.#state.snapshot(), data) === 0;
+  }
+
+  #isTooLarge(bytes: number): boolean {
+    if (bytes <= CHECKED_BYTES_MAX) return false;
+    if (!this.#hasWarned)
+      this.#ctx.log.warn(
+        { member: this.#ctx.name, bytes, bytesMax: CHECKED_BYTES_MAX },
+        'a member replaces its log with a snapshot that is too large to check. Data that the snapshot omits is lost, so test snapshot and restore on a smaller state',
+      );
+    this.#hasWarned = true;
+    return true;
   }
 
   #hasMemoryFor({ length }: Uint8Array): boolean {

@@ -70,3 +70,8 @@ it('compares cycles, long chains and instances', () => {
 it.each([() => new Secret(), () => new WeakMap(), () => () => 1])('does not vouch for hidden data: %s', (create) => {
   expect(differenceOf({ value: create() }, { value: create() })?.kind).toBe('hidden');
 });
+
+it('gives up a long comparison when its time is over', () => {
+  const rows = () => Array.from({ length: 100_000 }, (_, id) => ({ id }));
+  expect(differenceOf(rows(), rows(), () => true)?.kind).toBe('hidden');
+});

@@ -30,9 +30,12 @@ type Add = (key: unknown, original: unknown, restored: unknown) => void;
 /** Matches the source text of a class that keeps data outside its properties. */
 const HIDES_DATA = /\.#|\[native code\]/;
 const KEY_LENGTH_MAX = 40;
+const PAIRS_PER_CLOCK_READ = 4_096;
 
-/** Returns the first difference, or undefined if there is none. */
-export function differenceOf(state: unknown, restoredState: unknown): Difference | undefined {
+export const NO_TIME: Difference = { kind: 'hidden', detail: 'The drain leaves too little time for the comparison.' };
+
+/** Returns the first difference, or undefined if there is none. It gives up when `isLate` returns true. */
+export function differenceOf(state: unknown, restoredState: unknown, isLate?: () => boolean): Difference | undefined {
   let pair: Pair | undefined = { original: state, restored: restoredState, key: 'state', parent: undefined };
   const pending: Pair[] = [];
   const add: Add = (key, original, restored) => {
@@ -42,7 +45,8 @@ export function differenceOf(state: unknown, restoredState: unknown): Difference
   /** Only an object that holds other objects can be part of a cycle. */
   const visited = new Map<object, unknown>();
   let hidden: Difference | undefined;
-  for (; pair !== undefined; pair = pending.pop()) {
+  for (let count = 1; pair !== undefined; pair = pending.pop(), count++) {
+    if (count % PAIRS_PER_CLOCK_READ === 0 && isLate?.()) return NO_TIME;
     const { original, restored } = pair;
     const type = typeOf(original);
     if (type !== typeOf(restored)) {

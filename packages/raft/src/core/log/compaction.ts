@@ -116,6 +116,13 @@ export function onSnapshotDurable(step: Step, index: LogIndex): boolean {
   return true;
 }
 
+/** Afterwards, a peer that lacks an entry from before the log snapshot gets that snapshot. */
+export function dropRetained(step: Step): void {
+  const { durable, leadership } = step.state;
+  if (leadership?.sparingSince != null) endThrifty(step, leadership);
+  if (durable.snapshot) compactTo(durable.log, durable.snapshot.lastIncludedIndex);
+}
+
 /**
  * Returns the index up to which the log is compacted after a log snapshot at `index`. A leader keeps the entries that follow a
  * snapshot it is sending. Under sustained writes, the receiver would otherwise need another snapshot after each one.

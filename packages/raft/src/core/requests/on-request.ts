@@ -2,7 +2,7 @@
 import { type RequestId, unreachable } from '@troupe/protocol';
 import { onMemberEnded } from '../election/election.ts';
 import { onTransferLeadership } from '../election/leadership-transfer.ts';
-import { onTakeSnapshot } from '../log/compaction.ts';
+import { dropRetained, onTakeSnapshot } from '../log/compaction.ts';
 import { onChangeMembership } from '../membership/configuration-change.ts';
 import { configurationOf, isMember } from '../membership/member-roles.ts';
 import { onPropose } from '../replication/propose.ts';
@@ -30,6 +30,9 @@ export function onRequest(step: Step, id: RequestId | null, request: RaftRequest
       return onTransferLeadership(step, id, request.to);
     case 'take-snapshot':
       return onTakeSnapshot(step, id);
+    case 'drop-retained':
+      dropRetained(step);
+      return step.out.reply(id, { kind: 'status', status: statusOf(step) });
     case 'member-ended':
       return onMemberEnded(step, request.member);
     case 'wake':
@@ -85,6 +88,7 @@ function objectionTo(request: RaftRequest): string | undefined {
       return `silentTicks as a non-negative integer, got ${show(silentTicks)}`;
     }
     case 'take-snapshot':
+    case 'drop-retained':
     case 'status':
       return undefined;
     default:

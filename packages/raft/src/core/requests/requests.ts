@@ -30,6 +30,8 @@ export type RaftRequest =
    * be older.
    */
   | { readonly kind: 'take-snapshot' }
+  /** @internal Drops the entries that are retained before the log snapshot. The reply is the member's status. */
+  | { readonly kind: 'drop-retained' }
   /**
    * A hint from the host that a member has stopped. It has no reply. If that member led, its followers skip their
    * election timeouts, unless leases are on. A wrong hint costs one election.
