@@ -10,7 +10,7 @@ it.each([
   ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
   ['docs/guides/routing.md', 'main.ts', ['10']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
-  ['docs/guides/raft.md', 'main.ts', ['hello, world', 'put services/api', 'delete services/api']],
+  ['docs/guides/raft.md', 'main.ts', ['hello, world', '30', '2', 'put services/api', 'delete services/api']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
   ['docs/guides/writing-a-protocol.md', 'stacked.ts', ['5']],
 ])('%s: %s prints what the page says', (page, program, lines) => {

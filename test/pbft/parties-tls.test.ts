@@ -5,7 +5,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { freePorts } from '@troupe/nats/testing';
-import { describeBackup, encodeFrames, Kind, openAnyBackup, rosterId, transportOf } from '@troupe/pbft/internal';
+import { encodeFrames, Kind, rosterId, transportOf } from '@troupe/pbft/internal';
 import { encodeFrame, serialize } from '@troupe/pbft/testing';
 import { createSystem, type System } from 'troupe';
 import * as pbft from 'troupe/pbft';
@@ -137,8 +137,11 @@ describe('parties over TLS', { timeout: 120_000 }, () => {
     for (const handle of handles) await handle.close();
 
     const renewed = pbft.generateParty({ name: 'd', address: d.entry.address as string });
-    const restore = await describeBackup(await openAnyBackup(fileOf('d')), Date.now());
-    const roster = { ...pbft.createRoster([a, b, c, renewed].map(({ entry }) => entry)), restore };
+    const entries = [a, b, c, renewed].map(({ entry }) => entry);
+    const roster = await pbft.createRosterFromBackup(entries, fileOf('d'));
+    await expect(pbft.createRosterFromBackup(entries, fileOf('absent'))).rejects.toMatchObject({
+      code: 'TROUPE_BACKUP_MISSING',
+    });
     for (const [options, code] of [
       [{ roster, ...onDisk('old', {}) }, 'TROUPE_PBFT_KEYS_FOREIGN'],
       [{ roster, ...onDisk('new', { restore: fileOf('early') }) }, 'TROUPE_RESTORE_MISMATCH'],

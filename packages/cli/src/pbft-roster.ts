@@ -2,7 +2,6 @@
 import { hash } from 'node:crypto';
 import {
   agreedPoint,
-  describeBackup,
   keySetOf,
   openAnyBackup,
   readEntry,
@@ -10,7 +9,14 @@ import {
   writeParty,
   writeRoster,
 } from '@troupe/pbft/internal';
-import { createRoster, type Roster, type RosterEntry, readKey, readRoster } from '@troupe/pbft/service';
+import {
+  createRoster,
+  createRosterFromBackup,
+  type Roster,
+  type RosterEntry,
+  readKey,
+  readRoster,
+} from '@troupe/pbft/service';
 
 /** The result of an action, as JSON and as lines of text. */
 export type Output = readonly [data: object, lines: readonly string[]];
@@ -25,9 +31,8 @@ export async function buildRoster(
   entries: readonly string[],
   backup: string | undefined,
 ): Promise<Output> {
-  const parties = createRoster(await Promise.all(entries.map(readEntry)));
-  const restore = backup === undefined ? undefined : await describeBackup(await openAnyBackup(backup), Date.now());
-  await writeRoster(file, { ...parties, ...(restore && { restore }) });
+  const parties = await Promise.all(entries.map(readEntry));
+  await writeRoster(file, backup === undefined ? createRoster(parties) : await createRosterFromBackup(parties, backup));
   return summaryOf(file, await readRoster(file), [`Wrote ${file}`]);
 }
 

@@ -31,6 +31,7 @@ export type { Work } from './client/work.ts';
 export { checkDefinition, type LogMachine, logMachine, type SettingType } from './definition.ts';
 export { forwardEvent, GroupEvents } from './group-events.ts';
 export { GroupHandle, pollAnswers } from './group-handle.ts';
+export type { HeldLease } from './held-lease.ts';
 export {
   type FollowOptions,
   type KeyRange,

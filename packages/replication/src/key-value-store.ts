@@ -1,18 +1,25 @@
 /** A method-based API over replicas that run the `keyValue()` machine. */
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import type { Release } from '@troupe/actors/internal';
 import { isTroupeError, type Ticks } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '@troupe/service-kit';
 import { checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
+import { unbindHandle } from '@troupe/service-kit/internal';
 import type {
   Expectation,
   KeyValueAnswer,
   KeyValueChange,
   KeyValueCommand,
   KeyValueEntry,
+  KeyValueOperation,
   KeyValueQuery,
   KeyValueResult,
+  KeyValueTransaction,
+  KeyValueTransactionResult,
 } from '@troupe/state-machine';
+import type { ChangesAnswer, ChangesQuery, MultiKeyCommand, MultiKeyResult } from '@troupe/state-machine/internal';
 import type { ClientErrors } from './client/client-errors.ts';
+import { HeldLease, LEASE_PARTS } from './held-lease.ts';
 
 /** @internal Makes a `follow` that polls also yield the answers that have not changed. */
 export const EVERY_ANSWER: unique symbol = Symbol('every answer');
@@ -31,6 +38,9 @@ export interface KeyValueReplicas<ReadOptions> {
   /** The length of one tick of log time. */
   readonly tickMilliseconds: number;
   propose(command: KeyValueCommand, options?: RequestOptions): Promise<KeyValueResult>;
+  /** Rejects the command unless every member runs the release. */
+  proposeSince(release: Release, action: string, command: MultiKeyCommand, options?: RequestOptions): Promise<unknown>;
+  onClose(listener: () => void): Disposable;
   /** Must be linearizable by default. */
   read(query: KeyValueQuery, options?: ReadOptions | RequestOptions): Promise<KeyValueAnswer>;
   /** Yields the answer to the query now, and again whenever it may have changed. */
@@ -56,7 +66,7 @@ export interface PutOptions extends RequestOptions {
   readonly lease?: number | null;
 }
 
-/** The options of `watch`. */
+/** The options of `watch` and `watchBatches`. */
 export interface WatchOptions extends KeyRange, RequestOptions {
   /**
    * Yields the changes after this revision. To miss none, pass the revision of a change, or of the first page of a
@@ -147,6 +157,68 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     return await this.write({ kind: 'compare-and-delete', key, expected }, 'compared', options);
   }
 
+  /**
+   * Runs the operations of `success` if all conditions hold, and otherwise those of `failure`. The transaction is atomic
+   * and applies at most once. Each of its `results` is what the method of the same name returns.
+   *
+   * A list has at most 128 items, and the operations that run may read and write 4 MiB. If the transaction or one of its
+   * puts exceeds a limit, nothing changes.
+   *
+   * @throws (rejects) TROUPE_OPTION_INVALID, the protocol's `refused` code, or TROUPE_SERVICE_FEATURE_UNAVAILABLE until
+   * every member runs release 0.6
+   */
+  async transaction<
+    const Success extends readonly KeyValueOperation[] = [],
+    const Failure extends readonly KeyValueOperation[] = [],
+  >(
+    transaction: KeyValueTransaction<Success, Failure>,
+    options?: RequestOptions,
+  ): Promise<KeyValueTransactionResult<Success, Failure>> {
+    mustHaveOnly('KeyValueStore.transaction', transaction, ['conditions', 'success', 'failure']);
+    const { conditions = [], success = [], failure = [] } = transaction;
+    const command = { kind: 'transaction', conditions, success, failure } as const;
+    const { succeeded, revision, results } = await this.writeMany('run a transaction', command, 'transacted', options);
+    return { succeeded, revision, results } as KeyValueTransactionResult<Success, Failure>;
+  }
+
+  /**
+   * Deletes the keys of a range, and returns their number. To delete all keys, pass `{ prefix: '' }`.
+   *
+   * It is atomic for up to 1,000 keys. A larger range is deleted in key order, in atomic steps of 1,000 keys. Other
+   * commands run between the steps, and `timeout` applies to each step.
+   *
+   * @throws (rejects) as `transaction` does. If a step after the first fails, the error has the protocol's
+   * `outcome-unknown` code, and `data.deleted` counts the confirmed deletions. Call it again to delete the rest.
+   */
+  async deleteRange(range: KeyRange, options?: RequestOptions): Promise<number> {
+    mustHaveOnly('KeyValueStore.deleteRange', range, RANGE);
+    // A bound that is undefined by mistake would widen the range.
+    for (const [name, bound] of Object.entries(range))
+      if (typeof bound !== 'string') throw optionInvalid(name, 'a string', bound);
+    if (Object.keys(range).length === 0) throw optionInvalid('the range to delete', 'a prefix, from or to', range);
+    const { from: first, to } = bounds(range);
+    let from: string | null = first;
+    let deleted = 0;
+    try {
+      while (from !== null) {
+        const command: MultiKeyCommand = { kind: 'delete-range', from, to };
+        const step: { count: number; next: string | null } = await this.writeMany(
+          'delete a range',
+          command,
+          'range-deleted',
+          options,
+        );
+        deleted += step.count;
+        from = step.next;
+      }
+      return deleted;
+    } catch (error) {
+      if (deleted === 0) throw error;
+      const message = `Deleting the range stopped after ${deleted} keys: ${(error as Error).message} Call deleteRange again to delete the rest.`;
+      throw this.errors.create('outcomeUnknown', message, { deleted }, error);
+    }
+  }
+
   /** Returns one page of a range, in key order. If `next` is not null, pass it as `from` to get the next page. */
   async range(
     range: KeyRange & { readonly limit?: number } = {},
@@ -166,6 +238,37 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
    */
   async *watch(options: WatchOptions = {}): AsyncGenerator<KeyValueChange, void> {
     checkRequestOptions('KeyValueStore.watch', options, [...RANGE, 'after']);
+    const { signal } = options;
+    for await (const { changes } of this.followChanges(options, false))
+      for (const change of changes) {
+        if (signal?.aborted === true) return;
+        yield change;
+      }
+  }
+
+  /**
+   * Like `watch`, but yields arrays. The changes that one transaction, or one step of `deleteRange`, has made to the
+   * watched range are in one array. Any other change is alone in its array.
+   *
+   * @throws (rejects) as `watch` does
+   */
+  async *watchBatches(options: WatchOptions = {}): AsyncGenerator<KeyValueChange[], void> {
+    checkRequestOptions('KeyValueStore.watchBatches', options, [...RANGE, 'after']);
+    const { signal } = options;
+    for await (const answer of this.followChanges(options, true)) {
+      const joined = new Set(answer.joined);
+      const batches: KeyValueChange[][] = [];
+      for (const change of answer.changes)
+        if (joined.has(change.revision)) batches.at(-1)?.push(change);
+        else batches.push([change]);
+      for (const batch of batches) {
+        if (signal?.aborted === true) return;
+        yield batch;
+      }
+    }
+  }
+
+  private async *followChanges(options: WatchOptions, isBatched: boolean): AsyncGenerator<ChangesAnswer, void> {
     const { signal, timeout } = options;
     const after = options.after ?? undefined;
     if (after !== undefined && typeof after !== 'number') throw optionInvalid('after', 'a revision', after);
@@ -175,7 +278,15 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     if (first === undefined) return;
     let seen = first;
     let fingerprints: readonly number[] = [];
-    const answers = this.handle.follow(() => ({ kind: 'changes', after: seen, from, to, fingerprints }), {
+    const query = (): ChangesQuery => ({
+      kind: 'changes',
+      after: seen,
+      from,
+      to,
+      fingerprints,
+      ...(isBatched && { isBatched }),
+    });
+    const answers = this.handle.follow(query, {
       hasMore: (answer) => answer.kind === 'changes' && answer.changes.length > 0,
       // A replaced store that is idle repeats its answer, and the first check of that answer may have failed.
       [EVERY_ANSWER]: true,
@@ -186,10 +297,7 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
       if (answer.revision !== undefined) await this.mustHaveReached(seen, ending);
       if (answer.after !== seen || answer.fingerprints !== undefined) fingerprints = answer.fingerprints ?? [];
       seen = answer.after;
-      for (const change of answer.changes) {
-        if (signal?.aborted === true) return;
-        yield change;
-      }
+      yield answer;
     }
   }
 
@@ -246,6 +354,26 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     return (await this.write({ kind: 'grant-lease', ticks }, 'lease-granted', options)).lease;
   }
 
+  /**
+   * Grants a lease and renews it three times in every `milliseconds`, until it is released or lost. Its `signal` aborts
+   * before the store can expire it, unless a member's clock runs over 10% faster than this process's.
+   *
+   * @param options apply only to the grant
+   */
+  async holdLease(milliseconds: number, options?: RequestOptions): Promise<HeldLease> {
+    if (typeof milliseconds !== 'number') throw optionInvalid('the time of a lease', 'milliseconds', milliseconds);
+    const { scheduler } = this.handle;
+    let sentAt = scheduler.now();
+    const lease = await this.grantLease(milliseconds, options);
+    // A grant that has waited for an election would otherwise count as lost already.
+    if (scheduler.now() - sentAt > LEASE_PARTS.renewal * milliseconds) {
+      sentAt = scheduler.now();
+      await this.renewLease(lease, options);
+    }
+    // The renewals outlive an entity's handler.
+    return new HeldLease(unbindHandle(this.handle), lease, milliseconds, sentAt);
+  }
+
   /** Restarts a lease's time. It is rejected if the lease has ended. */
   async renewLease(lease: number, options?: RequestOptions): Promise<void> {
     await this.write({ kind: 'renew-lease', lease }, 'lease-renewed', options);
@@ -285,6 +413,17 @@ export class KeyValueStore<Handle extends KeyValueReplicas<ReadOptions>, ReadOpt
     const result = await this.handle.propose(command, options);
     if (result.kind !== kind) throw this.rejected(result);
     return result as Extract<KeyValueResult, { kind: K }>;
+  }
+
+  private async writeMany<K extends MultiKeyResult['kind']>(
+    action: string,
+    command: MultiKeyCommand,
+    kind: K,
+    options?: RequestOptions,
+  ): Promise<Extract<MultiKeyResult, { kind: K }>> {
+    const result = (await this.handle.proposeSince('0.6', action, command, options)) as MultiKeyResult;
+    if (result.kind !== kind) throw this.rejected(result);
+    return result as Extract<MultiKeyResult, { kind: K }>;
   }
 
   private async query<K extends KeyValueAnswer['kind']>(

@@ -28,6 +28,8 @@ export const SERVICE_ERRORS = {
     'The call needs the release in data.release at every member, and a member runs an earlier one or has not reported its own. The call had no effect. Upgrade or start that member, and try again.',
   TROUPE_SERVICE_FOREIGN_STORE:
     'The path holds other files, or a store of another service, version or format. Use the original definition and name, or another directory.',
+  TROUPE_SERVICE_LEASE_LOST:
+    'A lease from holdLease was not renewed in time, was revoked, or its handle has closed. Its keys may be deleted. Stop the work that relies on it, and hold a new lease.',
   TROUPE_SERVICE_MEMBER_LEFT:
     'The member has restarted, so its crash-stop layer ignored the request. The layers above it may have changed their state. Use another member, or a stack that recovers, such as durableReliable.',
   TROUPE_SERVICE_MEMORY_FULL:

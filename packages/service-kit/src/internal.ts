@@ -3,7 +3,7 @@ export { combinedPlan } from './backup/backup-set.ts';
 export { openAnyBackup } from './backup/restore.ts';
 export { RestoredCounters } from './backup/restored-counters.ts';
 export { ROWS } from './backup/table-backup.ts';
-export { bindHandle } from './bound-handles.ts';
+export { bindHandle, unbindHandle } from './bound-handles.ts';
 export { Caller } from './caller.ts';
 export { CallRecord, hadNoEffect } from './calls/call-record.ts';
 export { isLoss, isLostTooOften } from './calls/losses.ts';

@@ -20,6 +20,20 @@ export const bugs: readonly ServiceBug[] = [
     },
   }),
   methodBug({
+    id: 'key-value-1',
+    what: 'a transaction applies only the first half of its puts',
+    service: 'raft',
+    method: ['replication/src/key-value-store.ts', 'KeyValueStore', 'transaction'],
+    replacement(transact, transaction: { success: { kind: string; key: string }[] }, options: object) {
+      const puts = transaction.success.filter(({ kind }) => kind === 'put');
+      const dropped = puts.slice(Math.ceil(puts.length / 2));
+      const success = transaction.success.map((each) =>
+        dropped.includes(each) ? { kind: 'get', key: each.key } : each,
+      );
+      return transact({ ...transaction, success }, options);
+    },
+  }),
+  methodBug({
     id: 'cache-1',
     what: 'a delete does not revoke a load in progress',
     service: 'cache',

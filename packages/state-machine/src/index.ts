@@ -13,6 +13,12 @@ export type {
   KeyValueResult,
 } from './key-value/key-value-types.ts';
 export { OrderedKeys } from './key-value/ordered-keys.ts';
+export type {
+  KeyValueCondition,
+  KeyValueOperation,
+  KeyValueTransaction,
+  KeyValueTransactionResult,
+} from './key-value/transaction-types.ts';
 export type { CommittedCommand, MachineCommand, MachineResult } from './machine-commands.ts';
 export { type MachineCopy, machineOf, type RunningMachine } from './machine-of.ts';
 export { answerCopy } from './plain/answer-copy.ts';

@@ -241,7 +241,7 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
 /** A handle to a group that runs the `keyValue()` machine. */
 export type KeyValueHandle = PaxosHandle<KeyValueCommand, KeyValueQuery, KeyValueResult, KeyValueAnswer>;
 
-/** A key-value API with ranges, watches and leases on a Paxos group. It has the same methods as Raft's `KeyValueStore`. */
+/** A key-value API with transactions, ranges, watches and leases on a Paxos group. It has the same methods as Raft's `KeyValueStore`. */
 export class KeyValueStore extends SharedKeyValueStore<KeyValueHandle, ReadOptions> {
   /** @throws TROUPE_OPTION_INVALID */
   constructor(handle: KeyValueHandle) {

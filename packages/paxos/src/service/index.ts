@@ -1,8 +1,17 @@
 /** Multi-Paxos groups on threads or across processes, and the Paxos cores. `import * as paxos from 'troupe/paxos'`. */
 
-export type { FollowOptions, ProposerOptions } from '@troupe/replication';
+export type { FollowOptions, HeldLease, ProposerOptions } from '@troupe/replication';
 export type { RequestOptions } from '@troupe/service-kit';
-export { keyValue, plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
+export {
+  type KeyValueCondition,
+  type KeyValueOperation,
+  type KeyValueTransaction,
+  type KeyValueTransactionResult,
+  keyValue,
+  plainFromBytes,
+  plainToBytes,
+  type StateMachine,
+} from '@troupe/state-machine';
 export * from '../index.ts';
 export { definePaxos, type PaxosDefinition, type PaxosDefinitionSettings } from './define-paxos.ts';
 export { PAXOS_ERRORS } from './errors.ts';

@@ -1,4 +1,5 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
+import type { Release } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import type { AskMember } from '@troupe/replication';
 import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
@@ -310,6 +311,24 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
     return kind === 'command'
       ? this.#commands.call(data, options, checkCommandOptions, prepare)
       : this.#queries.call(data, options, checkReadOptions, prepare);
+  }
+
+  /** @internal Until the group has used a release, the parties are asked for theirs before each such command. */
+  override proposeSince(
+    release: Release,
+    action: string,
+    command: unknown,
+    options?: RequestOptions,
+  ): Promise<unknown> {
+    const { releases } = this;
+    if (releases === undefined) return super.proposeSince(release, action, command, options);
+    if (releases.isUpgraded) return this.propose(command as Command, options);
+    return this.callWhenPrepared('command', command, options, async (copy) => {
+      if (!(await releases.reachesQuorum())) return undefined;
+      const obstacles = releases.obstaclesTo(release);
+      if (obstacles !== undefined) throw releases.errorFor(action, release, obstacles);
+      return copy;
+    });
   }
 
   /** @internal Every page is confirmed like any other result. */

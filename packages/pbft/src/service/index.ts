@@ -1,16 +1,20 @@
 /** Byzantine fault tolerant replication on the nodes of a system. `import * as pbft from 'troupe/pbft'`. */
 
-export type { FollowOptions, KeyRange, PutOptions, WatchOptions } from '@troupe/replication';
+export type { FollowOptions, HeldLease, KeyRange, PutOptions, WatchOptions } from '@troupe/replication';
 export type { OpenVolume, RequestOptions } from '@troupe/service-kit';
 export {
   type Applying,
   type KeyValueAnswer,
   type KeyValueChange,
   type KeyValueCommand,
+  type KeyValueCondition,
   type KeyValueEntry,
   type KeyValueLimits,
+  type KeyValueOperation,
   type KeyValueQuery,
   type KeyValueResult,
+  type KeyValueTransaction,
+  type KeyValueTransactionResult,
   keyValue,
   plainFromBytes,
   plainToBytes,
@@ -27,6 +31,7 @@ export { readKeys, writeKeys } from './key-files.ts';
 export { type KeyValueHandle, KeyValueStore } from './key-value-store.ts';
 export { type GenerateKeysOptions, generateKeys, type KeySet, type NamedKeys } from './keys.ts';
 export type { PbftEvent } from './listener.ts';
+export { createRosterFromBackup } from './parties/agreed-restore.ts';
 export type { PartyOptions } from './parties/party.ts';
 export { createRoster, generateParty, type Roster, type RosterEntry, type RosterRestore } from './parties/roster.ts';
 export { readKey, readRoster } from './parties/roster-files.ts';

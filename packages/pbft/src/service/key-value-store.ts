@@ -6,10 +6,12 @@ import type { PbftHandle, ReadOptions } from './handle.ts';
 /** A handle to a group that runs the `keyValue()` machine. */
 export type KeyValueHandle = PbftHandle<KeyValueCommand, KeyValueQuery, KeyValueResult, KeyValueAnswer>;
 
-/** A key-value API with ranges, watches and leases on a PBFT group. It has the same methods as Raft's `KeyValueStore`. */
+/** A key-value API with transactions, ranges, watches and leases on a PBFT group. It has the same methods as Raft's `KeyValueStore`. */
 export class KeyValueStore extends SharedKeyValueStore<KeyValueHandle, ReadOptions> {
   /** @throws TROUPE_OPTION_INVALID */
   constructor(handle: KeyValueHandle) {
     super(handle, CLIENT_ERRORS, {});
+    // A party that answers now may be down at the first transaction.
+    handle.releases?.watch('0.6');
   }
 }

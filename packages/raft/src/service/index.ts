@@ -1,7 +1,13 @@
 /** Raft clusters on the nodes of a system, with the core and its state machines: `import * as raft from 'troupe/raft'`. */
 
-export type { KeyRange, PutOptions, WatchOptions } from '@troupe/replication';
+export type { HeldLease, KeyRange, PutOptions, WatchOptions } from '@troupe/replication';
 export type { NodesOption, OpenVolume, RequestOptions, StorageOption } from '@troupe/service-kit';
+export type {
+  KeyValueCondition,
+  KeyValueOperation,
+  KeyValueTransaction,
+  KeyValueTransactionResult,
+} from '@troupe/state-machine';
 export * from '../index.ts';
 export { type AttachOptions, attach } from './attach.ts';
 export { type Backup, readBackup, restore } from './backup.ts';

@@ -9,7 +9,7 @@ import type { RaftHandle, ReadOptions } from './handle.ts';
 export type KeyValueHandle = RaftHandle<KeyValueCommand, KeyValueQuery, KeyValueResult, KeyValueAnswer>;
 
 /**
- * A replicated key-value store with compare-and-set, ranges, watches and leases. A rejected command throws TROUPE_RAFT_REFUSED,
+ * A replicated key-value store with transactions, ranges, watches and leases. A rejected command throws TROUPE_RAFT_REFUSED,
  * and a watch that has fallen too far behind throws TROUPE_RAFT_COMPACTED.
  *
  * @example

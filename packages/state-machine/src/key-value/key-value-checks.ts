@@ -2,11 +2,17 @@
 import { plainSize } from '../plain/plain-data.ts';
 import { type KeyValueState, type StoredEntry, sizeOf, takeEntry } from './key-value-state.ts';
 import type { KeyValueCommand } from './key-value-types.ts';
+import type { MultiKeyCommand } from './transaction-types.ts';
 
 /** Leases are small, and their number has its own limit. */
-export function growsState({ entries }: KeyValueState, command: KeyValueCommand): boolean {
-  if (command.kind !== 'put' && command.kind !== 'compare-and-set') return false;
-  return sizeOf(command.key, plainSize(command.value) ?? 0) > (entries.get(command.key)?.bytes ?? 0);
+export function growsState(state: KeyValueState, command: KeyValueCommand | MultiKeyCommand): boolean {
+  if (command.kind === 'transaction')
+    return [command.success, command.failure].flat().some((each) => each?.kind === 'put' && grows(state, each));
+  return (command.kind === 'put' || command.kind === 'compare-and-set') && grows(state, command);
+}
+
+function grows({ entries }: KeyValueState, { key, value }: { readonly key: string; readonly value: unknown }): boolean {
+  return sizeOf(key, plainSize(value) ?? 0) > (entries.get(key)?.bytes ?? 0);
 }
 
 /** Leaves out the history of changes, whose limits may differ between members. */

@@ -8,6 +8,7 @@ import { malformed } from '../plain/plain-bytes.ts';
 import { plainSize } from '../plain/plain-data.ts';
 import { PartsReader } from '../plain/plain-parts.ts';
 import {
+  type Batch,
   changesAfter,
   type EntriesCopy,
   emptyStore,
@@ -20,6 +21,8 @@ import {
 import type { KeyValueChange } from './key-value-types.ts';
 
 const FORMAT = 'key-value 2';
+/** A state that has seen a transaction or a range deletion has one more item, its `Batch[]`. */
+const FORMAT_WITH_BATCHES = 'key-value 3';
 
 /** The layout of a snapshot. */
 type Snapshot = readonly [
@@ -52,11 +55,12 @@ export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator
   ];
   const { forgotten } = state.changes;
   const changes = Array.from(changesAfter(state, 0), rowOf);
+  const batches = state.batches?.filter(([, last]) => last > forgotten);
   const copy = { revision, gone: new Map<string, StoredEntry>(), cursor: '' };
   copies.push(copy);
   try {
-    writer.plain.beginArray(LENGTH);
-    writer.write(FORMAT);
+    writer.plain.beginArray(batches ? LENGTH + 1 : LENGTH);
+    writer.write(batches ? FORMAT_WITH_BATCHES : FORMAT);
     writer.write(revision);
     writer.plain.beginArray(count);
     yield* writeEntries(state, keys, copy, writer);
@@ -68,6 +72,7 @@ export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator
       writer.share(change);
       if (writer.isPageOver()) yield;
     }
+    if (batches) writer.write(batches);
   } finally {
     copies.splice(copies.indexOf(copy), 1);
   }
@@ -103,7 +108,9 @@ export function* restored(data: Uint8Array, limits: KeyValueLimits): Generator<v
   const reader = new PartsReader(data);
   const length = reader.beginArray();
   const format = reader.read();
-  if (format !== FORMAT || length !== LENGTH) throw malformed(`'${FORMAT}'`, format);
+  const hasBatches = format === FORMAT_WITH_BATCHES;
+  if (hasBatches ? length !== LENGTH + 1 : format !== FORMAT || length !== LENGTH)
+    throw malformed(`'${FORMAT}' or '${FORMAT_WITH_BATCHES}'`, format);
   const state = emptyStore(limits, reader.read() as number);
   const held: [key: string, lease: number][] = [];
   for (let left = reader.beginArray(); left > 0; left--) {
@@ -132,6 +139,7 @@ export function* restored(data: Uint8Array, limits: KeyValueLimits): Generator<v
     }
     if (reader.isPartOver()) yield;
   }
+  if (hasBatches) state.batches = reader.read() as Batch[];
   reader.end();
   return state;
 }

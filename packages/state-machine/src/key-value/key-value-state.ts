@@ -55,7 +55,12 @@ export interface KeyValueState {
   readonly changes: ChangeHistory<StoredEntry | Deletion>;
   /** The incremental snapshots in progress. */
   readonly copies: EntriesCopy[];
+  /** @internal The recent commands with several changes. Absent until the first transaction or range deletion. */
+  batches?: Batch[];
 }
+
+/** @internal The revisions of the changes of one command. */
+export type Batch = readonly [first: number, last: number];
 
 /** @internal The entries that have been replaced or deleted since a snapshot began at `revision`. */
 export interface EntriesCopy {
@@ -77,7 +82,7 @@ interface Deletion {
   readonly bytes: number;
 }
 
-const INTERNAL_FIELDS: readonly PropertyKey[] = ['keys', 'leases', 'changes', 'copies'];
+const INTERNAL_FIELDS: readonly PropertyKey[] = ['keys', 'leases', 'changes', 'copies', 'batches'];
 
 /** Whether this is a structure of a key-value store, which `restore` rebuilds in another layout. */
 export const isStoreInternal = (owner: object, field: PropertyKey): boolean =>

@@ -1,15 +1,16 @@
 /**
- * A key-value store as a replicated state machine: get, put, delete, compare-and-set, ordered ranges, changes by
- * revision, and leases. Keys are strings and values are plain data.
+ * A key-value store as a replicated state machine: get, put, delete, compare-and-set, transactions, ordered ranges,
+ * changes by revision, and leases. Keys are strings and values are plain data.
  *
  * The machine sees only commands and log time. A lease therefore expires at the first command whose log time is past
  * its end, and an idle store needs `pass-time` commands. A command that would exceed a limit is rejected and changes
  * nothing.
  */
 import { assertOption, compareIds, type Ticks } from '@troupe/protocol';
+import { HOOKS, type MachineHooks } from '../machine-hooks.ts';
 import { pagedSnapshots, trustMethods } from '../pages/paged-snapshots.ts';
-import { isSamePlain, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
+import { isOneBatch } from './batches.ts';
 import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
 import { digestItems, growsState } from './key-value-checks.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
@@ -26,15 +27,27 @@ import {
   sizeOf,
 } from './key-value-state.ts';
 import type {
-  Expectation,
   KeyValueAnswer,
   KeyValueChange,
   KeyValueCommand,
   KeyValueEntry,
   KeyValueQuery,
-  KeyValueRefusal,
   KeyValueResult,
 } from './key-value-types.ts';
+import { applyTransaction, deleteRange } from './multi-key-commands.ts';
+import type { ChangesAnswer, ChangesQuery, MultiKeyCommand, MultiKeyResult } from './transaction-types.ts';
+import {
+  checkExpectation,
+  checkKey,
+  checkValue,
+  isAsExpected,
+  isNatural,
+  type Refused,
+  refused,
+  shown,
+} from './validation.ts';
+
+const hooks: MachineHooks<KeyValueState> = { isUpgraded: ({ batches }) => batches !== undefined };
 
 /**
  * Returns the key-value state machine.
@@ -65,6 +78,7 @@ export function keyValue(
     stateSize: ({ bytes }) => bytes,
     stateSizeMax: storeBytesMax,
     digestItems,
+    [HOOKS]: hooks,
     raiseCounters(state, margin, raise = (counter) => counter + margin) {
       state.revision = raise(state.revision);
       state.leases.granted = raise(state.leases.granted);
@@ -110,8 +124,14 @@ function applyCommand(
     case 'pass-time':
       return { kind: 'time-passed' };
     default:
-      return refused('malformed-command', 'a command of the key-value machine', command);
+      return applyMultiKey(state, command, limits) as KeyValueResult;
   }
+}
+
+function applyMultiKey(state: KeyValueState, command: MultiKeyCommand, limits: KeyValueLimits): MultiKeyResult {
+  if (command?.kind === 'transaction') return applyTransaction(state, command, limits);
+  if (command?.kind === 'delete-range') return deleteRange(state, command);
+  return refused('malformed-command', 'a command of the key-value machine', command);
 }
 
 function applyToLease(
@@ -185,7 +205,7 @@ function range(
 
 function changes(
   state: KeyValueState,
-  { after, from = '', to, limit, fingerprints }: Extract<KeyValueQuery, { kind: 'changes' }>,
+  { after, from = '', to, limit, fingerprints, isBatched }: ChangesQuery,
   { answerMax }: KeyValueLimits,
 ): KeyValueAnswer {
   const isInRange = (key: string): boolean => key >= from && (to === undefined || key < to);
@@ -194,38 +214,23 @@ function changes(
   if (fingerprints !== undefined && hasOtherHistory(state, after, fingerprints))
     return { kind: 'compacted', oldest: state.changes.forgotten, isReplaced: true };
   const found: KeyValueChange[] = [];
-  const upTo = (last: number): KeyValueAnswer => ({
+  const joined: number[] = [];
+  const upTo = (last: number): ChangesAnswer => ({
     kind: 'changes',
     changes: found,
     after: last,
     ...(fingerprints && { fingerprints: fingerprintsAt(state, last) }),
+    ...(joined.length > 0 && { joined }),
   });
   const most = Math.min(limit ?? answerMax, answerMax);
   for (const change of changesAfter(state, after)) {
     if (!isInRange(change.key)) continue;
-    if (found.length === most) return upTo((found.at(-1) as KeyValueChange).revision);
+    const previous = found.at(-1)?.revision ?? 0;
+    if (isBatched && isOneBatch(state, previous, change.revision)) joined.push(change.revision);
+    else if (found.length >= most) return upTo(previous);
     found.push(change);
   }
   return upTo(state.revision);
-}
-
-function isAsExpected(
-  state: KeyValueState,
-  { key, expected }: { readonly key: string; readonly expected: Expectation },
-): boolean {
-  const found = state.entries.get(key);
-  if ('revision' in expected) return (found?.revision ?? 0) === expected.revision;
-  // Compare sizes first, so that a small command does not take time proportional to a large stored value.
-  if (found?.bytes !== sizeOf(key, plainSize(expected.value) ?? 0)) return false;
-  return found.value === expected.value || isSamePlain(found.value, expected.value);
-}
-
-type Refused = Extract<KeyValueResult, { kind: 'refused' }>;
-
-function checkKey(key: unknown, { keyLengthMax }: KeyValueLimits): Refused | undefined {
-  if (typeof key !== 'string') return refused('malformed-command', 'a key that is a string', key);
-  if (key.length <= keyLengthMax) return undefined;
-  return refused('key-too-long', `a key of at most ${keyLengthMax} characters`, key.length);
 }
 
 /** Returns the size of the new entry, or the reason for rejecting it. */
@@ -247,46 +252,12 @@ function checkPut(
   return refused('store-full', `at most ${limits.storeBytesMax} bytes of keys and values`, after);
 }
 
-/** Returns the size of a value, or the reason for rejecting it. */
-function checkValue(value: unknown, { valueBytesMax }: KeyValueLimits): number | Refused {
-  const size = plainSize(value, valueBytesMax);
-  if (size === null) return refused('malformed-command', 'a value that is plain data', 'something else');
-  if (size <= valueBytesMax) return size;
-  return refused('value-too-large', `a value of at most ${valueBytesMax} bytes`, `${size} or more`);
-}
-
-function checkExpectation(expected: Expectation, limits: KeyValueLimits): Refused | undefined {
-  if (typeof expected === 'object' && expected !== null) {
-    if ('revision' in expected) {
-      if (isNatural(expected.revision)) return undefined;
-    } else if ('value' in expected) {
-      const size = checkValue(expected.value, limits);
-      return typeof size === 'object' ? size : undefined;
-    }
-  }
-  return refused('malformed-command', 'an expected revision or value', expected);
-}
-
-const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-
 function checkRange(range: { from?: unknown; to?: unknown; limit?: unknown }): KeyValueAnswer | undefined {
   const { from = '', to = '', limit = 1 } = range;
   for (const key of [from, to]) if (typeof key !== 'string') return malformedQuery('a range between strings', key);
   return isNatural(limit) && limit !== 0 ? undefined : malformedQuery('a limit that is a positive integer', limit);
 }
 
-function refused(reason: KeyValueRefusal, expected: string, got: unknown): Refused {
-  return { kind: 'refused', reason, detail: `Expected ${expected}, got ${shown(got)}.` };
-}
-
 function malformedQuery(expected: string, got: unknown): KeyValueAnswer {
   return { kind: 'refused', reason: 'malformed-query', detail: `Expected ${expected}, got ${shown(got)}.` };
-}
-
-/** Describes a value briefly, to keep the answer small. */
-function shown(value: unknown): string {
-  if (typeof value === 'number' || value === null || value === undefined) return String(value);
-  if (typeof value === 'string') return value.length > 64 ? `a string of ${value.length} characters` : value;
-  const kind = typeof value === 'object' ? (value as { kind?: unknown }).kind : undefined;
-  return typeof kind === 'string' ? `one of kind '${kind.slice(0, 64)}'` : `a value of type ${typeof value}`;
 }

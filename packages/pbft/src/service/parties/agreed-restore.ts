@@ -4,12 +4,28 @@
  */
 import { createHash } from 'node:crypto';
 import { optionInvalid } from '@troupe/actors';
+import { currentProcess } from '@troupe/actors/host';
 import { TroupeError } from '@troupe/protocol';
 import { STATE } from '@troupe/replication';
 import { currentDisk, type OpenBackup, openBackup } from '@troupe/service-kit';
 import { RestoredCounters, verifyBackup } from '@troupe/service-kit/internal';
 import { positionIn, type RestorePoint } from '../backup.ts';
-import type { Roster, RosterRestore } from './roster.ts';
+import { createRoster, type Roster, type RosterEntry, type RosterRestore } from './roster.ts';
+
+/**
+ * Builds the roster of a group that continues from a backup, as `troupe pbft roster --restore` does. Use it to replace a
+ * member or a key. The result contains the current time, so one party builds it and sends it to the others.
+ *
+ * @param entries the parties of the new group, as for `createRoster`
+ * @param backup the path of a backup that was taken after `handle.seal()`
+ * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_ROSTER_INVALID, TROUPE_BACKUP_…
+ */
+export async function createRosterFromBackup(entries: readonly RosterEntry[], backup: string): Promise<Roster> {
+  const roster = createRoster(entries);
+  if (typeof backup !== 'string') throw optionInvalid('backup', 'the path of a file', backup);
+  const now = Math.floor(currentProcess()?.host.clock.wall() ?? Date.now());
+  return { ...roster, restore: await describeBackup(await openAnyBackup(backup), now) };
+}
 
 /** Opens the backup of any PBFT group. @throws (rejects) TROUPE_BACKUP_… */
 export async function openAnyBackup(file: string): Promise<OpenBackup> {
@@ -32,7 +48,10 @@ export async function agreedPoint({ restore }: Roster, backup: OpenBackup): Prom
   const { file } = backup;
   const mismatch = (why: string): Error =>
     new TroupeError('TROUPE_RESTORE_MISMATCH', `Cannot restore ${file}: ${why}`, { data: { file } });
-  if (restore === undefined) throw mismatch('the roster names no backup. Build one with: troupe pbft roster --restore');
+  if (restore === undefined)
+    throw mismatch(
+      'the roster names no backup. Build one with createRosterFromBackup, or with: troupe pbft roster --restore',
+    );
   const own = await describeBackup(backup, 0);
   if (own.state !== restore.state || own.index !== restore.index)
     throw mismatch(

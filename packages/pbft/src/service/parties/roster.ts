@@ -22,7 +22,7 @@ export interface RosterEntry extends NamedKeys {
   readonly address?: string;
 }
 
-/** The backup from which all parties create a group. `troupe pbft roster --restore` writes it. */
+/** The backup from which all parties create a group. `createRosterFromBackup` and `troupe pbft roster --restore` add it. */
 export interface RosterRestore {
   /** The SHA-256 digest of the machine's state. */
   readonly state: string;

@@ -65,6 +65,8 @@ export class KeyValueSubject implements Subject<Handle> {
       this.#writeAll,
       this.#writeAll,
       this.#range,
+      this.#transact,
+      this.#deleteRange,
       this.#changeLease,
       this.#putInvalid,
     ];
@@ -148,6 +150,43 @@ export class KeyValueSubject implements Subject<Handle> {
     return [value === undefined ? { kind: 'delete', key, revision } : { kind: 'put', key, value, revision }];
   }
 
+  async #transact(store: Store): Promise<void> {
+    const run = this.#run;
+    const key = run.pick('compared key', KEYS);
+    const actual = this.#entries.get(key)?.revision ?? 0;
+    const revision = Math.max(0, actual + run.pick('compared revision', [0, -1, 1]));
+    const operator = run.pick('operator', ['=', '!=', '<', '>'] as const);
+    const succeeded = {
+      '=': actual === revision,
+      '!=': actual !== revision,
+      '<': actual < revision,
+      '>': actual > revision,
+    }[operator];
+    const [success = [], failure = []] = [0, 1].map(() =>
+      [...new Set(run.several(4, () => run.pick('key', KEYS)))].flatMap((key): raft.KeyValueOperation[] => [
+        run.oneIn(3, 'delete') ? { kind: 'delete', key } : { kind: 'put', key, value: newValue(run) },
+        { kind: 'get', key },
+      ]),
+    );
+    const outcome = await store.transaction({ conditions: [{ key, revision, operator }], success, failure });
+    const results = (succeeded ? success : failure).map((operation) => {
+      const { key } = operation;
+      if (operation.kind === 'get') return this.#entries.get(key) ?? null;
+      if (operation.kind === 'delete') return this.#entries.delete(key) ? ++this.#revision : null;
+      this.#entries.set(key, { key, value: operation.value, revision: ++this.#revision, lease: null });
+      return this.#revision;
+    });
+    run.expect('a transaction', outcome, { succeeded, revision: this.#revision, results });
+  }
+
+  async #deleteRange(store: Store): Promise<void> {
+    const [from = '', to = ''] = [0, 1].map(() => this.#run.pick('bound', KEYS));
+    const keys = [...this.#entries.keys()].filter((key) => key >= from && key < to);
+    this.#run.expect('the number of deleted keys', await store.deleteRange({ from, to }), keys.length);
+    for (const key of keys) this.#entries.delete(key);
+    this.#revision += keys.length;
+  }
+
   /** Members without memory reject only the writes that add data. */
   async #exhaustMemory(store: Store): Promise<void> {
     const run = this.#run;
@@ -155,8 +194,14 @@ export class KeyValueSubject implements Subject<Handle> {
     await run.world.sleep(ALARM_TICKS.raise);
     await store.delete('absent');
     await run.world.sleep(ALARM_TICKS.raise);
-    const results = await Promise.all([store.put('new', 0), store.delete('absent')].map((call) => call.catch(codeOf)));
-    run.expect('a put and a delete without memory', results, ['TROUPE_SERVICE_MEMORY_FULL', null]);
+    const calls = [
+      store.put('new', 0),
+      store.transaction({ success: [{ kind: 'put', key: 'new', value: 0 }] }),
+      store.delete('absent'),
+    ];
+    const results = await Promise.all(calls.map((call) => call.catch(codeOf)));
+    const full = 'TROUPE_SERVICE_MEMORY_FULL';
+    run.expect('a put, a transaction and a delete without memory', results, [full, full, null]);
     this.#isFull = false;
     await run.world.sleep(ALARM_TICKS.clear);
   }

@@ -2,7 +2,14 @@
 import * as paxos from '@troupe/paxos/service';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
-import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
+import {
+  finishStore,
+  operateStore,
+  STORE_CONDITIONS,
+  StoreHistory,
+  storeOperations,
+  storePromises,
+} from './replicated-store.ts';
 
 export const PaxosStore = paxos.definePaxos(import.meta, 'PaxosStore', paxos.keyValue(), {
   paxos: { snapshotSlots: 32, chunkBytes: 32 * 1024 },
@@ -31,5 +38,5 @@ export const paxosWorkload = defineWorkload({
   },
   finish: (client, history) => finishStore(client, history),
   promises: storePromises,
-  sometimes: ['a history is checked', 'a watch reports changes'],
+  sometimes: [...STORE_CONDITIONS, 'a watch reports changes'],
 });

@@ -2,7 +2,14 @@
 import * as pbft from '@troupe/pbft/service';
 import { defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
-import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
+import {
+  finishStore,
+  operateStore,
+  STORE_CONDITIONS,
+  StoreHistory,
+  storeOperations,
+  storePromises,
+} from './replicated-store.ts';
 
 export const PbftStore = pbft.definePbft(import.meta, 'PbftStore', pbft.keyValue(), {
   pbft: { checkpointInterval: 32, chunkBytes: 32 * 1024 },
@@ -32,5 +39,5 @@ export const pbftWorkload = defineWorkload({
   operate: operateStore,
   finish: finishStore,
   promises: storePromises,
-  sometimes: ['a history is checked'],
+  sometimes: STORE_CONDITIONS,
 });

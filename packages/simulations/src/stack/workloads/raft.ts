@@ -3,7 +3,14 @@ import * as raft from '@troupe/raft/service';
 import { changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
-import { finishStore, operateStore, StoreHistory, storeOperations, storePromises } from './replicated-store.ts';
+import {
+  finishStore,
+  operateStore,
+  STORE_CONDITIONS,
+  StoreHistory,
+  storeOperations,
+  storePromises,
+} from './replicated-store.ts';
 
 /** Keeps so little of its log that a member that was down needs a snapshot, in several chunks. */
 export const RaftStore = raft.defineRaft(import.meta, 'RaftStore', raft.keyValue(), {
@@ -47,5 +54,5 @@ export const raftWorkload = defineWorkload({
     for (const member of client.processes) await client.until('hasApplied', [member, history.revision], (has) => has);
   },
   promises: storePromises,
-  sometimes: ['a history is checked', 'a watch reports changes', 'leadership is transferred'],
+  sometimes: [...STORE_CONDITIONS, 'a watch reports changes', 'leadership is transferred'],
 });

@@ -6,14 +6,25 @@ import { CallHistory } from '../call-history.ts';
 import { onlineBackupOperations } from '../online-backup.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
+import {
+  areBatchesWhole,
+  finishTransactions,
+  isStrictlySerializable,
+  operateTransactions,
+  SEVERAL_KEYS,
+  TransactionHistory,
+  transactionOperations,
+} from './store-transactions.ts';
 
 type Methods =
   | 'put'
   | 'get'
   | 'delete'
+  | 'deleteRange'
   | 'compareAndSet'
   | 'range'
   | 'watch'
+  | 'holdLease'
   | 'grantLease'
   | 'renewLease'
   | 'revokeLease';
@@ -30,6 +41,7 @@ const backUpGroup = (caller: StoreCaller, file: string) => backup({ ...caller, h
 
 /** The operations on a store. */
 export const storeOperations = {
+  ...transactionOperations,
   backup: backUpGroup,
   ...onlineBackupOperations(backUpGroup, {
     write: ({ handle, options }, key, value) => handle.store.put(key, String(value), options),
@@ -42,6 +54,7 @@ export const storeOperations = {
   range: async ({ handle, options, settings }: StoreCaller, key: string) =>
     idOf((await handle.store.range({ prefix: key }, options)).entries[0]?.value, settings),
   delete: ({ handle, options }: StoreCaller, key: string) => handle.store.delete(key, options),
+  deleteRange: ({ handle, options }: StoreCaller, key: string) => handle.store.deleteRange({ prefix: key }, options),
   async cas({ handle, options, settings }: StoreCaller, [key, from, to]: [string, number | null, number]) {
     const expected = from === null ? { revision: 0 } : { value: valueFor(from, settings) };
     return (await handle.store.compareAndSet(key, expected, valueFor(to, settings), options)).revision !== null;
@@ -59,6 +72,14 @@ export const storeOperations = {
     await store.put(`leased/${id}`, String(id), { ...options, lease });
     await (id % 2 === 0 ? store.renewLease(lease, options) : store.revokeLease(lease, options));
   },
+  /** Returns whether the key of a held lease was deleted before its signal had aborted. */
+  async holdLease({ handle: { store }, options, sleep }: StoreCaller, id: number) {
+    const key = `leased/${id}`;
+    await using lease = await store.holdLease(LEASE, options);
+    await store.put(key, String(id), { ...options, lease: lease.id });
+    await sleep(LEASE + 100);
+    return (await store.get(key, options)) === null && !lease.signal.aborted;
+  },
   leased: async ({ handle, options }: StoreCaller, _: null) =>
     (await handle.store.range({ prefix: 'leased/' }, options)).entries.length,
   /** Returns for each listed member whether it answers. */
@@ -73,7 +94,9 @@ export class StoreHistory extends CallHistory {
   readonly watches: { readonly after: number; readonly revisions: readonly number[] }[] = [];
   /** The id that was last written to each key, as a guess for compare-and-set. */
   readonly latest = new Map<string, number>();
+  readonly transactions = new TransactionHistory();
   revision = 0;
+  losesLeaseUnnoticed = false;
   omitsMember = false;
 }
 
@@ -83,7 +106,13 @@ type StoreClient = Client<typeof storeOperations>;
 export async function operateStore(client: StoreClient, history: StoreHistory): Promise<unknown> {
   const id = client.nextId();
   const key = keyFor(id, client.choose('key', 2));
-  const choice = client.choose('operation', 40);
+  const choice = client.choose('operation', 54);
+  if (choice > 40) return await operateTransactions(client, history.transactions);
+  if (choice === 40) {
+    const result = await client.call('holdLease', id);
+    if (result.type === 'ok' && result.value) history.losesLeaseUnnoticed = true;
+    return;
+  }
   if (choice < 14) {
     const result = await history.add(client.id, { f: 'put', key, value: id }, () => client.call('put', [key, id]));
     if (result.type !== 'ok') return;
@@ -98,7 +127,10 @@ export async function operateStore(client: StoreClient, history: StoreHistory): 
     const from = history.latest.get(key) ?? null;
     return history.add(client.id, { f: 'cas', key, value: [from, id] }, () => client.call('cas', [key, from, id]));
   }
-  if (choice < 36) return history.add(client.id, { f: 'delete', key }, () => client.call('delete', key));
+  if (choice < 36)
+    return history.add(client.id, { f: 'delete', key }, () =>
+      client.call(choice === 34 ? 'delete' : 'deleteRange', key),
+    );
   if (choice === 36) return client.call('lease', id);
   if (choice === 37) {
     const result = await client.call('status', null);
@@ -119,14 +151,23 @@ export async function operateStore(client: StoreClient, history: StoreHistory): 
 export async function finishStore(client: StoreClient, history: StoreHistory): Promise<void> {
   await client.until('put', ['last', client.nextId()]);
   for (const key of history.keys) await history.addFinal(client.id, { f: 'get', key }, () => client.until('get', key));
+  await finishTransactions(client, history.transactions);
   await client.until('leased', null, (count) => count === 0);
   await client.until('status', null, (answers) => answers.filter(Boolean).length === client.processes.length);
   client.reach('a history is checked');
 }
 
+/** The conditions that the seeds of every store reach. */
+export const STORE_CONDITIONS = ['a history is checked', SEVERAL_KEYS];
+
 /** The promises of a store. */
 export const storePromises = {
   'the store is linearizable': (history: StoreHistory) => history.isLinearizable(keyValue()),
+  'transactions are strictly serializable': ({ transactions }: StoreHistory) => isStrictlySerializable(transactions),
+  'a watch yields the changes of a transaction together': ({ transactions }: StoreHistory) =>
+    areBatchesWhole(transactions),
+  'the signal of a lease aborts before its keys are deleted': ({ losesLeaseUnnoticed }: StoreHistory): true | string =>
+    !losesLeaseUnnoticed || 'a key was deleted first',
   'status() reports on each member': ({ omitsMember }: StoreHistory): true | string =>
     !omitsMember || 'a member was missing',
   'each revision is one change': ({ changes }: StoreHistory): true | string => {

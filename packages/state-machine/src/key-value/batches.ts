@@ -1,0 +1,15 @@
+/** Remembers which changes in the history were made by one command, so that a watch can yield them together. */
+import type { KeyValueState } from './key-value-state.ts';
+
+/** Records the changes after the revision `after` as one batch. Even without changes, the state gets the newer format. */
+export function recordBatch(state: KeyValueState, after: number): void {
+  const batches = (state.batches ??= []);
+  if (state.revision - after > 1) batches.push([after + 1, state.revision]);
+  while (batches[0] !== undefined && batches[0][1] <= state.changes.forgotten) batches.shift();
+}
+
+/** Whether one command has made the changes with these two revisions. Most watches ask about the latest batches. */
+export function isOneBatch({ batches }: KeyValueState, earlier: number, later: number): boolean {
+  const batch = batches?.findLast((each) => each[0] <= earlier);
+  return batch !== undefined && later <= batch[1];
+}
