@@ -26,6 +26,8 @@ export const raftWorkload = defineWorkload({
   hasAnySize: true,
   probe: ['put', ['probe', 0]],
   canJoin: true,
+  // The call names one member, which may be the one that restarts.
+  plannedErrors: ['snapshot TROUPE_NODE_DOWN'],
   start: async (system, placement) => open(await raft.start(system, { machine: RaftStore, ...placement })),
   startOtherMachine: async (system, placement) =>
     open(await raft.start(system, { machine: other.RaftStore, ...placement })),
