@@ -2,7 +2,7 @@ export type { Snapshots } from './incremental-snapshots.ts';
 export { snapshotsBy } from './incremental-snapshots.ts';
 export { isStoreInternal } from './key-value/key-value-state.ts';
 export type { ChangesAnswer, ChangesQuery, MultiKeyCommand, MultiKeyResult } from './key-value/transaction-types.ts';
-export { HOOKS, hooksOf, type MachineHooks, runsUserCode } from './machine-hooks.ts';
+export { applyOf, HOOKS, hooksOf, type MachineHooks, runsUserCode } from './machine-hooks.ts';
 export { runningMachine } from './machine-of.ts';
 export { PageReader } from './pages/page-reader.ts';
 export { copyOfMap, type MapCopy, PageWriter } from './pages/page-writer.ts';

@@ -1,11 +1,14 @@
 /** What Troupe's own machines tell a member beyond the `StateMachine` interface. */
 import type { Snapshots } from './incremental-snapshots.ts';
 import { isPaged } from './pages/paged-snapshots.ts';
+import type { Applying } from './state-machine.ts';
 
 /** The key of a machine's `MachineHooks`. */
 export const HOOKS: unique symbol = Symbol('machine hooks');
 
-/** All but `isBuiltIn` belong to the machine of a `replicated` table. */
+type Apply<State, Command, Result> = (state: State, command: Command, at: Applying) => Result;
+
+/** Most belong to the machine of a `replicated` table. */
 export interface MachineHooks<State = unknown> {
   /** Set if the machine runs none of the program's code. */
   readonly isBuiltIn?: true;
@@ -24,12 +27,28 @@ export interface MachineHooks<State = unknown> {
   digest?(state: State): Generator<void, number, void>;
   /** Returns the part of the state that the user's handlers see. */
   userState?(state: State): unknown;
-  /** Whether release 0.4 can no longer read the snapshots. */
+  /** Whether the snapshots have the machine's newer format, which an earlier release cannot read. */
   isUpgraded?(state: State): boolean;
+  /** An `apply` that also accepts the commands of later releases, and the public method that it replaces. */
+  readonly extended?: { readonly replaces: unknown; readonly apply: Apply<never, never, unknown> };
 }
 
 /** Returns the hooks of a machine. A user's machine has none. */
 export const hooksOf = (machine: object): MachineHooks => Reflect.get(machine, HOOKS) ?? {};
+
+/**
+ * Returns the function with which a member applies commands. A user's `apply` that wraps a built-in one may check or
+ * mirror every command that it knows, so it does not get the commands that later releases have added.
+ */
+export function applyOf<State, Command, Result>(machine: {
+  apply: Apply<State, Command, Result>;
+}): Apply<State, Command, Result> {
+  const { extended } = hooksOf(machine);
+  return (state, command, at) =>
+    machine.apply === extended?.replaces
+      ? (extended.apply(state as never, command as never, at) as Result)
+      : machine.apply(state, command, at);
+}
 
 /** Whether a deployment can change the results of a machine's commands. */
 export const runsUserCode = <State>(machine: Snapshots<State>): boolean =>

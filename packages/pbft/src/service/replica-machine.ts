@@ -6,6 +6,7 @@ import type { CopyQuery, StateCopies } from '@troupe/replication';
 import type { StateSamples } from '@troupe/replication/internal';
 import { atOnce, type LogIndex, restoreInTurns, type StateMachine } from '@troupe/state-machine';
 import {
+  applyOf,
   asCoreData,
   bytesBetween,
   hooksOf,
@@ -68,6 +69,7 @@ export function replicaMachine<State, Command, Query>(
 ): Machine<Replica> {
   const snapshots = ownSnapshots(machine);
   const { afterCheckpoint, finishScans } = hooksOf(machine);
+  const apply = applyOf(machine);
 
   /** Correct replicas give equal answers, because they run these queries at the same position. */
   const copy = (
@@ -101,7 +103,7 @@ export function replicaMachine<State, Command, Query>(
     const at = { index: index as LogIndex, time, sender: running.parties.get(client) ?? client };
     running.copies?.dropIdle(at);
     running.at = at;
-    running.result = encodeResults(decodeOperation(data), (each) => machine.apply(running.state, each as Command, at));
+    running.result = encodeResults(decodeOperation(data), (each) => apply(running.state, each as Command, at));
     running.samples?.onChanged();
     running.onWritten?.(index);
     return running.result;

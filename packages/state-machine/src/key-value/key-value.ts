@@ -35,7 +35,7 @@ import type {
   KeyValueResult,
 } from './key-value-types.ts';
 import { applyTransaction, deleteRange } from './multi-key-commands.ts';
-import type { ChangesAnswer, ChangesQuery, MultiKeyCommand, MultiKeyResult } from './transaction-types.ts';
+import type { ChangesAnswer, ChangesQuery, MultiKeyCommand } from './transaction-types.ts';
 import {
   checkExpectation,
   checkKey,
@@ -46,8 +46,6 @@ import {
   refused,
   shown,
 } from './validation.ts';
-
-const hooks: MachineHooks<KeyValueState> = { isUpgraded: ({ batches }) => batches !== undefined };
 
 /**
  * Returns the key-value state machine.
@@ -65,8 +63,18 @@ export function keyValue(
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
   const { keyLengthMax, valueBytesMax, storeBytesMax, leasesMax } = all;
   const apply = (state: KeyValueState, command: KeyValueCommand, at: Applying): KeyValueResult => {
-    for (const lease of state.leases.endedBefore(at.time)) endLease(state, lease);
+    expireLeases(state, at);
     return applyCommand(state, command, at, all);
+  };
+  const applyAny = (state: KeyValueState, command: KeyValueCommand | MultiKeyCommand, at: Applying): unknown => {
+    expireLeases(state, at);
+    if (command?.kind === 'transaction') return applyTransaction(state, command, all);
+    if (command?.kind === 'delete-range') return deleteRange(state, command);
+    return applyCommand(state, command, at, all);
+  };
+  const hooks: MachineHooks<KeyValueState> = {
+    isUpgraded: ({ batches }) => batches !== undefined,
+    extended: { replaces: apply, apply: applyAny },
   };
   return trustMethods({
     version: `key-value ${JSON.stringify({ keyLengthMax, valueBytesMax, storeBytesMax, leasesMax })}`,
@@ -85,6 +93,10 @@ export function keyValue(
       state.changes.skipTo(state.revision);
     },
   });
+}
+
+function expireLeases(state: KeyValueState, { time }: Applying): void {
+  for (const lease of state.leases.endedBefore(time)) endLease(state, lease);
 }
 
 function applyCommand(
@@ -124,14 +136,8 @@ function applyCommand(
     case 'pass-time':
       return { kind: 'time-passed' };
     default:
-      return applyMultiKey(state, command, limits) as KeyValueResult;
+      return refused('malformed-command', 'a command of the key-value machine', command);
   }
-}
-
-function applyMultiKey(state: KeyValueState, command: MultiKeyCommand, limits: KeyValueLimits): MultiKeyResult {
-  if (command?.kind === 'transaction') return applyTransaction(state, command, limits);
-  if (command?.kind === 'delete-range') return deleteRange(state, command);
-  return refused('malformed-command', 'a command of the key-value machine', command);
 }
 
 function applyToLease(

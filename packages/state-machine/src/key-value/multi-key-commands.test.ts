@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { applyOf } from '../machine-hooks.ts';
 import { plainFromBytes } from '../plain/plain-bytes.ts';
 import { keyValue } from './key-value.ts';
 import type { KeyValueLimits } from './key-value-state.ts';
@@ -6,7 +7,7 @@ import type { KeyValueLimits } from './key-value-state.ts';
 function open(limits: Partial<KeyValueLimits> = {}) {
   const machine = keyValue(limits);
   let state = machine.create();
-  const apply = (command: object) => machine.apply(state, command as never, { index: 1, time: 0 } as never);
+  const apply = (command: object) => applyOf(machine)(state, command as never, { index: 1, time: 0 } as never);
   return {
     apply,
     transact: (lists: object) => apply({ kind: 'transaction', conditions: [], success: [], failure: [], ...lists }),
@@ -143,4 +144,20 @@ it('a snapshot keeps its format until the first transaction, and then lists only
   const before = store.snapshot();
   store.reopen();
   expect(store.snapshot()).toEqual(before);
+});
+
+it.each([
+  { kind: 'transaction', conditions: [], success: [put('a', 'changed')], failure: [] },
+  { kind: 'delete-range', from: '' },
+])('a machine with its own apply rejects a $kind, as in release 0.5', (command) => {
+  const inner = keyValue();
+  const at = { index: 1, time: 0 } as never;
+  const state = inner.create();
+  inner.apply(state, { kind: 'put', key: 'a', value: 0 }, at);
+  const wrapper: typeof inner = { ...inner, apply: (...call) => inner.apply(...call) };
+  expect(applyOf(wrapper)(state, command as never, at)).toMatchObject({ reason: 'malformed-command' });
+  expect(state.revision).toBe(1);
+  const copy: typeof inner = { ...inner, version: 'next' };
+  applyOf(copy)(state, command as never, at);
+  expect(state.revision).toBe(2);
 });
