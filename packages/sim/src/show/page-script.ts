@@ -4,13 +4,22 @@
  */
 export const PAGE_SCRIPT = `
 'use strict';
-const data = JSON.parse(document.getElementById('data').textContent);
 const root = document.querySelector('main');
 const sheet = document.querySelector('.scroll');
 const panel = document.querySelector('#chosen');
-const shapes = [...document.querySelectorAll('[data-moment]')];
-const arrows = [...document.querySelectorAll('[data-arrow]')];
-let chosen = null;
+const all = document.getElementById('all');
+const first = sheet.firstElementChild;
+const full = document.getElementById('full')?.content.firstElementChild;
+let data, shapes, arrows, chosen;
+
+function show(place) {
+  sheet.replaceChildren(all?.checked ? full : first);
+  data = JSON.parse(document.getElementById(all?.checked ? 'full-data' : 'data').textContent);
+  shapes = [...sheet.querySelectorAll('[data-moment]')];
+  arrows = [...sheet.querySelectorAll('[data-arrow]')];
+  chosen = null;
+  choose(place !== null && place < shapes.length ? place : null, true);
+}
 
 function isInPast(of, other) {
   const a = data.moments[of], b = data.moments[other];
@@ -123,7 +132,7 @@ function choose(place, isMoved) {
     const isHigh = top < Math.max(view.top, 0) + 60 || bottom > Math.min(view.bottom, innerHeight) - 40;
     if (isHigh || left < view.left || right > view.right) shapes[place].scrollIntoView({ block: 'center', inline: 'nearest' });
   }
-  history.replaceState(null, '', '#e' + place);
+  history.replaceState(null, '', (all?.checked ? '#a' : '#e') + place);
 }
 
 function next(from, step) {
@@ -153,7 +162,8 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-document.querySelector('svg').addEventListener('click', (event) => {
+sheet.addEventListener('click', (event) => {
+  if (event.target.closest('svg') === null) return;
   const shape = event.target.closest('[data-moment], [data-arrow]');
   if (shape === null) choose(null);
   else if (shape.dataset.moment !== undefined) choose(Number(shape.dataset.moment), true);
@@ -163,6 +173,12 @@ document.querySelector('svg').addEventListener('click', (event) => {
   }
 });
 
-const wanted = /^#e(\\d+)$/.exec(location.hash);
-choose(wanted !== null && Number(wanted[1]) < shapes.length ? Number(wanted[1]) : null, true);
+all?.addEventListener('change', () => {
+  choose(null);
+  show(null);
+});
+
+const wanted = /^#([ae])(\\d+)$/.exec(location.hash);
+if (all !== null) all.checked = wanted?.[1] === 'a';
+show(wanted === null ? null : Number(wanted[2]));
 `;

@@ -45,6 +45,21 @@ describe('a space-time diagram as a page', () => {
     expect(states).toEqual([[], []]);
   });
 
+  it('opens a passing run on its messages, and keeps the other events for a switch', () => {
+    const stored = traceOf(
+      ['n1', { text: 'request' }],
+      ['n1', { kind: 'disk', text: 'record 0 is durable' }],
+      ['n1', { kind: 'timeout', text: 'retransmit' }],
+      ['n1', { kind: 'disk', text: 'record 1 is durable', sent: [to('n2', 0)] }],
+    );
+    const page = drawAsHtml({ title: 't', events: stored });
+    expect(dataOf(page).moments.map(({ text }) => text)).toEqual(['request', 'send ping']);
+    expect(page).toContain('Show all 4 events');
+    expect(page.split('<template')[1]?.match(/data-moment=/g)).toHaveLength(4);
+    const verdict = { kind: 'always', property: 'p', message: '', at: 0 };
+    expect(dataOf(drawAsHtml({ title: 't', events: stored, verdict })).moments).toHaveLength(4);
+  });
+
   it('embeds the state before the first event shown', () => {
     const { states } = dataOf(drawAsHtml({ title: 't', events }, { eventsMax: 1 }));
     expect(states).toEqual([

@@ -27,7 +27,8 @@ export const PAGE_EVENTS_MAX = 10_000;
 
 /**
  * Renders a trace as a self-contained interactive HTML page. Selecting an event shows its details, the node's state
- * before and after, and its causal past.
+ * before and after, and its causal past. A passing run with a disk opens on its messages and calls, and has a switch for
+ * the other events.
  *
  * @example
  * ```ts
@@ -35,8 +36,9 @@ export const PAGE_EVENTS_MAX = 10_000;
  * ```
  */
 export function drawAsHtml(story: Story, options: PageOptions = {}): string {
-  const diagram = layOutFor(story, options);
-  const { width } = new Geometry(diagram);
+  const full = layOutFor(story, options);
+  const brief = briefOf(story);
+  const diagram = brief === undefined ? full : layOutFor(brief, options);
   const hash = createHash('sha256').update(PAGE_SCRIPT).digest('base64');
   const policy = `default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-${hash}'; base-uri 'none'; form-action 'none'`;
   return `<!doctype html>
@@ -52,6 +54,7 @@ export function drawAsHtml(story: Story, options: PageOptions = {}): string {
 <header>
 <h1>${escapeMarkup(story.title)}</h1>
 <p class="counts">${countsOf(diagram)}</p>
+${brief === undefined ? '' : `<p class="counts"><label><input type="checkbox" id="all" autocomplete="off"> Show all ${full.moments.length} events, with disk writes and timers</label></p>`}
 ${verdictOf(story)}
 ${story.command === undefined ? '' : `<code class="command">${escapeMarkup(story.command)}</code>`}
 ${diagram.leftOut === 0 ? '' : `<p class="left-out">… ${diagram.leftOut} earlier events omitted.</p>`}
@@ -61,16 +64,14 @@ ${diagram.arrowsLeftOut === 0 ? '' : `<p class="left-out">… ${diagram.arrowsLe
 ${diagram.idle === 0 ? '' : `<p class="left-out">… ${diagram.idle} idle nodes omitted.</p>`}
 </header>
 <main>
-<div class="scroll"><div class="sheet" style="width: ${width}px">
-<div class="names">${namesOf(diagram)}</div>
-${drawDiagram(diagram, endOf(story))}
-</div></div>
+<div class="scroll">${sheetOf(diagram, story)}</div>
 <aside aria-label="Selected event">
 <div id="chosen" aria-live="polite"></div>
 <p class="keys"><kbd>↑</kbd> <kbd>↓</kbd> events · <kbd>k</kbd> <kbd>j</kbd> on the same node · <kbd>←</kbd> to the sender · <kbd>→</kbd> to the receiver · <kbd>Home</kbd> <kbd>End</kbd> · <kbd>Esc</kbd></p>
 </aside>
 </main>
 <script type="application/json" id="data">${embedJson(pageData(diagram))}</script>
+${brief === undefined ? '' : `<template id="full">${sheetOf(full, story)}</template><script type="application/json" id="full-data">${embedJson(pageData(full))}</script>`}
 <script>${PAGE_SCRIPT}</script>
 </body>
 </html>
@@ -88,6 +89,25 @@ function layOutFor(story: Story, { eventsMax = PAGE_EVENTS_MAX }: PageOptions): 
     unit: story.unit,
     shown: shownOf(story),
   });
+}
+
+/** Leaves out the disk writes and timers that send and output nothing. Returns undefined if the page needs no switch. */
+function briefOf(story: Story): Story | undefined {
+  if (story.verdict !== undefined || !story.events.some(({ kind }) => kind === 'disk')) return undefined;
+  const events = story.events.flatMap((event, index) => {
+    const { kind, life, sent, told } = event;
+    if (life !== undefined || (kind !== 'disk' && kind !== 'timeout')) return event;
+    if (sent.length === 0 && told.length === 0 && index > 0) return [];
+    return kind === 'disk' && sent[0] !== undefined ? { ...event, text: `send ${sent[0].text}` } : event;
+  });
+  return { ...story, events };
+}
+
+function sheetOf(diagram: SpaceTime, story: Story): string {
+  return `<div class="sheet" style="width: ${new Geometry(diagram).width}px">
+<div class="names">${namesOf(diagram)}</div>
+${drawDiagram(diagram, endOf(story))}
+</div>`;
 }
 
 function countsOf({ lanes, moments, arrows }: SpaceTime): string {
