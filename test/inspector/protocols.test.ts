@@ -2,7 +2,7 @@ import { inspect } from 'troupe/inspector';
 import { generateKeys } from 'troupe/pbft';
 import { expect, it } from 'vitest';
 import { type Client, clientOf, inspected } from './fixtures/client.ts';
-import { Abd, Holder, Tickets } from './fixtures/services.ts';
+import { Abd, Holder, Recorded, Tickets } from './fixtures/services.ts';
 
 const CURRENT = { defaults: '0.4' } as const;
 const PLACED = { nodes: { a: 'main', b: 'main', c: 'main' }, storage: 'memory' } as const;
@@ -27,6 +27,7 @@ it('shows the state of cores and parts after redact, without private keys', asyn
   const keys = generateKeys({ nodes: ['a', 'b', 'c', 'd'] });
   await Holder.start(system, { ...PLACED, options: { held: { count: 1, keys } } });
   await Tickets.start(system, PLACED);
+  await Recorded.start(system, PLACED);
   await Abd.start(system, PLACED);
   const [{ value }] = (await firstMember(get, 'Holder')).values;
   expect(value.count).toBe(1);
@@ -34,6 +35,7 @@ it('shows the state of cores and parts after redact, without private keys', asyn
   expect(JSON.stringify(keys)).toMatch(material);
   expect(JSON.stringify(value)).not.toMatch(material);
   expect((await firstMember(get, 'Tickets')).values).toContainEqual({ label: 'state of sum', value: { total: 7 } });
+  expect((await firstMember(get, 'Recorded')).values).toEqual([{ label: 'state', value: { colour: 'blue' } }]);
   expect((await firstMember(get, 'Abd')).values).toEqual([{ label: 'state', value: 'hidden' }]);
 });
 

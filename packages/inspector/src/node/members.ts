@@ -31,8 +31,11 @@ function linksOf(cell: Cell): { isIsolated: boolean } {
   return links;
 }
 
-/** Returns the state of the handlers of `protocol` or `replicated` and of their parts, or else the whole state. */
+/** Returns the state of the handlers of `protocol` or `replicated` and of their parts, or else the core's state. */
 function statesOf(label: string, state: unknown): [label: string, state: unknown][] {
+  // The state of `withSnapshots` wraps that of its core.
+  if (['topology', 'recordings', 'core'].every((field) => field in Object(state)))
+    return statesOf(label, Object(state).core);
   const top = Object(Object(state).layers?.[0] ?? state);
   if (!['format', 'runs', 'data'].every((field) => field in top)) return [[label, state]];
   const parts = Object.entries(top.parts ?? {}).flatMap(([name, part]) => statesOf(`${label} of ${name}`, part));
