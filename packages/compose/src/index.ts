@@ -1,6 +1,8 @@
 export type {
   CallContext,
+  CoreCalls,
   Group,
+  HandledCall,
   MemberCallOptions,
   MemberCalls,
   OneWayCalls,
@@ -9,6 +11,7 @@ export type {
   ProtocolDefinition,
   ProtocolOptions,
   ProtocolTimer,
+  QuorumCallOptions,
   QuorumCalls,
   Waiting,
 } from './core/definition.ts';

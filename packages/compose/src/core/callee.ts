@@ -7,16 +7,18 @@ import { assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { copyValue, drawNonce } from '@troupe/protocol/internal';
 import { checksumOfResults, reportDifference, reportEdit } from './checksums.ts';
 import type { Group } from './definition.ts';
+import { findTests } from './execution.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
-import type { Answer, Call, Calls, LogRecord, Session, Step, Stored } from './state.ts';
+import { ReactingCalls } from './reactions.ts';
+import { evaluate, hold } from './rounds.ts';
+import { keepSession, sessionOf } from './sessions.ts';
+import type { Answer, Call, Calls, LogRecord, Round, Step, Stored } from './state.ts';
 import { decode, encode } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
 
 /** While this many messages wait for the disk, further calls are dropped. Their callers retransmit them. */
 const HELD_MAX = 16_384;
-/** The answers to one member share a message until it has this many. */
-const MERGED_MAX = 64;
 /** Incarnation numbers rise by a random step, so that they differ from those that followed a restored backup. */
 const INCARNATION_STEP_MAX = 2 ** 20;
 /** A rebuilt member skips the numbers of at least 65,536 incarnations that wrote to no other member. */
@@ -47,20 +49,25 @@ export function beginIncarnation(step: Step): void {
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
 }
 
-export function onCalls(step: Step, from: NodeId, { incarnation, oldest, calls }: Calls): void {
+export function onCalls(step: Step, from: NodeId, message: Calls): void {
+  const { incarnation, oldest, calls } = message;
   const { state, program, out } = step;
   const { open, writing, self, nodes } = state;
   if (Math.max(open.writes.length, open.held.length, writing?.held.length ?? 0) >= HELD_MAX)
     return out.ignore('a call while the disk is behind');
-  const session = sessionOf(state, from, incarnation);
+  const session = sessionOf(state.sessions, from, incarnation);
   if (session.incarnation > incarnation) return out.ignore('a call of an earlier incarnation');
   const context = { self, nodes: [...nodes], from };
   const written: Call[] = [];
   const replies: HandlerReply[] = [];
   const answers: Answer[] = [];
+  let reacting: ReactingCalls | undefined;
+  let met: Answer[] | undefined;
   for (const call of calls) {
     const { sequence, handler } = call;
     if (sequence < session.oldest) continue;
+    const reacts = program.upon !== undefined && has(program.upon, handler);
+    if (reacts && !(reacting ??= new ReactingCalls(step, from, message)).admits(call, session, answers)) continue;
     let reply = has(program.writes, handler)
       ? session.replies.get(sequence)
       : run(program.handlers, state, call, context);
@@ -69,37 +76,33 @@ export function onCalls(step: Step, from: NodeId, { incarnation, oldest, calls }
       session.replies.set(sequence, reply);
       written.push(call);
       replies.push(reply);
+      if (state.conditions !== undefined) testConditions(step, state.conditions, (met ??= []));
     }
-    if (call.isOneWay) reportUnawaited(step, `handler ${has(program.handlers, handler) ? handler : 'unknown'}`, reply);
+    if (reacts && 'value' in reply) reacting?.add(call, reply.value);
+    else if (call.isOneWay)
+      reportUnawaited(step, `handler ${has(program.handlers, handler) ? handler : 'unknown'}`, reply);
     else answers.push({ sequence, reply });
   }
   if (written.length > 0) {
-    keepSession(state, from, session, oldest);
+    keepSession(state.sessions, from, session, oldest);
     open.writes.push({ from, incarnation, oldest, calls: written, results: checksumOfResults(replies) });
   }
-  const queue = open.writes.length > 0 ? open.held : (writing?.held ?? step.answers);
-  if (answers.length === 0) return;
-  const last = queue.findLast(({ to }) => to === from)?.message;
-  if (last?.incarnation === incarnation && last.answers.length < MERGED_MAX)
-    for (const answer of answers) last.answers.push(answer);
-  else queue.push({ to: from, message: { kind: 'answers', incarnation, answers } });
+  if (answers.length > 0) hold(step, from, incarnation, answers);
+  if (met?.length) hold(step, self, state.incarnation, met);
+  reacting?.finish();
 }
 
-function sessionOf({ sessions }: Stored, from: NodeId, incarnation: number): Session {
-  const session = sessions.get(from);
-  return session !== undefined && session.incarnation >= incarnation
-    ? session
-    : { incarnation, oldest: 0, replies: new Map() };
-}
-
-function keepSession({ sessions }: Stored, from: NodeId, session: Session, oldest: number): void {
-  sessions.set(from, session);
-  if (oldest <= session.oldest) return;
-  const { replies } = session;
-  if (oldest - session.oldest < replies.size)
-    for (let sequence = session.oldest; sequence < oldest; sequence++) replies.delete(sequence);
-  else for (const sequence of replies.keys()) if (sequence < oldest) replies.delete(sequence);
-  session.oldest = oldest;
+/** Adds the results of the conditions that now hold to `met`. Their timeouts do not include the wait for the disk. */
+function testConditions(step: Step, conditions: Set<number>, met: Answer[]): void {
+  const { state, out } = step;
+  for (const sequence of conditions) {
+    const round = state.rounds.get(sequence) as Round;
+    const reply = evaluate(step, findTests(state, round, step));
+    if (reply === undefined) continue;
+    met.push({ sequence, reply });
+    conditions.delete(sequence);
+    if (round.wait.timeout !== Infinity) out.cancelTimer(sequence);
+  }
 }
 
 /** Replies with true if a restart has no writes to replay, with false if saving has failed, and otherwise with undefined. */
@@ -144,7 +147,7 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   if (record.saved !== undefined)
     return Object.assign(stored, decode(record.saved), { unsaved: undefined, difference: undefined });
   for (const { from, incarnation, oldest, calls, results } of record.writes) {
-    const session = sessionOf(stored, from, incarnation);
+    const session = sessionOf(stored.sessions, from, incarnation);
     const context = { self: stored.self, nodes: [...stored.nodes], from };
     const replies = calls.map((call) => {
       const reply = runWrite(writes, stored, call, context);
@@ -155,7 +158,7 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
     if (results !== undefined && record.reported === undefined && results !== checksumOfResults(replies))
       stored.difference ??= { index: record.index };
     stored.unsaved = record.code ?? null;
-    keepSession(stored, from, session, oldest);
+    keepSession(stored.sessions, from, session, oldest);
   }
   return stored;
 }
@@ -164,9 +167,9 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
 export function rebuiltStore(group: Group, data: unknown, others: readonly Stored[]): Stored {
   const stored = initialStore(group, data);
   for (const [from, { incarnation, oldest, replies }] of others.flatMap(({ sessions }) => [...sessions])) {
-    const session = sessionOf(stored, from, incarnation);
+    const session = sessionOf(stored.sessions, from, incarnation);
     const end = replies.keys().reduce((most, sequence) => Math.max(most, sequence + 1), oldest);
-    if (session.incarnation === incarnation) keepSession(stored, from, session, end);
+    if (session.incarnation === incarnation) keepSession(stored.sessions, from, session, end);
   }
   return { ...stored, records: 1, incarnation: (stored.sessions.get(group.self)?.incarnation ?? 0) + REBUILD_MARGIN };
 }

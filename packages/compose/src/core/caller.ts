@@ -7,18 +7,17 @@ import {
   type Ticks,
   TroupeError,
 } from '@troupe/protocol';
-import { discard, nameOf, resume } from './execution.ts';
+import { discard, findTests, nameOf, resume, titleOf } from './execution.ts';
 import { type HandlerRequest, has, unknownHandler } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { failed, type HandlerReply, timedOut } from './outcome.ts';
-import { unpack } from './part-values.ts';
-import { stepPart, stoppingMembers } from './parts.ts';
-import type { Action, Answers, MemberState, Round, Step, Task } from './state.ts';
+import { answerReaction, leaseEnd, onReactionStarted, TASKS_MAX } from './reactions.ts';
+import { cancelRound, endSend, removeRound, startRound } from './rounds.ts';
+import type { Action, Answers, CallCause, Cause, MemberState, Round, Step, Task } from './state.ts';
 import { pack } from './table/values.ts';
+import { countTested } from './tested-quorum.ts';
 import { reportUnawaited } from './unawaited.ts';
 
-/** A member rejects requests while it runs this many generators. */
-const TASKS_MAX = 16_384;
 /** With more tasks than this, a new one waits for the requests in the mailbox, so that they share messages and records. */
 const UNBATCHED_MAX = 2;
 const TIMEOUT_DEFAULT = 10_000;
@@ -31,11 +30,7 @@ export function onRequest(step: Step, { id, request }: RequestEvent<HandlerReque
   try {
     if (!has(step.program.on, handler)) throw unknownHandler(handler, step.program.on);
     assertOption(typeof timeout === 'number' && timeout >= 0, 'timeout to be 0 or more', timeout);
-    if (step.state.tasks.size >= TASKS_MAX)
-      throw new TroupeError(
-        'TROUPE_SERVICE_OVERLOADED',
-        `The member has ${TASKS_MAX} requests in progress. Check that the other members are up.`,
-      );
+    if (step.state.tasks.size >= TASKS_MAX) throw overloaded();
     if (step.state.parts !== undefined) payload = pack(payload, 'payload');
   } catch (error) {
     return step.out.reply(id, failed(error, handler));
@@ -43,7 +38,30 @@ export function onRequest(step: Step, { id, request }: RequestEvent<HandlerReque
   startTask(step, { handler, payload, timeout }, id, false);
 }
 
+function overloaded(): TroupeError {
+  const message = `The member has ${TASKS_MAX} requests in progress. Check that the other members are up.`;
+  return new TroupeError('TROUPE_SERVICE_OVERLOADED', message);
+}
+
 export function startTask(step: Step, request: Required<HandlerRequest>, id: RequestId | null, isTimer: boolean): void {
+  const { state } = step;
+  const task = addTask(step, request, id, isTimer);
+  if (state.tasks.size <= UNBATCHED_MAX) startQueued(step);
+  else if (task.number === state.firstQueued) step.out.send(state.self, 'start-queued');
+}
+
+/** Queues the generator in `start` or `upon`. */
+export function addCausedTask(step: Step, cause: Cause): void {
+  const { state } = step;
+  const handler = cause.kind === 'call' ? cause.call.handler : cause.kind === 'start' ? 'start' : cause.part;
+  if (cause.kind === 'indication' && state.tasks.size >= TASKS_MAX)
+    return reportUnawaited(step, `upon ${handler}`, failed(overloaded(), handler), true);
+  const task = addTask(step, { handler, payload: undefined, timeout: Infinity }, null, false);
+  task.cause = cause;
+  if (cause.kind === 'call') onReactionStarted(step, task, cause);
+}
+
+function addTask(step: Step, request: Required<HandlerRequest>, id: RequestId | null, isTimer: boolean): Task {
   const { state, now } = step;
   const { handler, payload, timeout } = request;
   const task: Task = {
@@ -58,8 +76,7 @@ export function startTask(step: Step, request: Required<HandlerRequest>, id: Req
     round: null,
   };
   state.tasks.set(task.number, task);
-  if (state.tasks.size <= UNBATCHED_MAX) startQueued(step);
-  else if (task.number === state.firstQueued) step.out.send(state.self, 'start-queued');
+  return task;
 }
 
 export function startQueued(step: Step): void {
@@ -73,31 +90,27 @@ export function startQueued(step: Step): void {
 function advance(step: Step, task: Task): void {
   const wait = resume(step, task);
   if (!('members' in wait)) return endTask(step, task, wait);
-  const sequence = step.state.nextSequence++;
-  const { handler, payload, members, size, timeout, part } = wait;
-  task.round = sequence;
-  step.state.rounds.set(sequence, { task: task.number, wait, replies: new Map(), failures: 0, age: 0 });
-  if (part === undefined) enqueue(step, members, { sequence, handler, payload, isOneWay: false });
-  else if (!stoppingMembers.has(step.state)) {
-    const { now } = step;
-    // The part stops working on the call when this task has stopped waiting.
-    const left = Math.max(0, Math.min(timeout, task.startedAt + task.timeout - now));
-    stepPart(step, part, {
-      kind: 'request',
-      now,
-      id: sequence,
-      request: { handler, payload: unpack(payload), timeout: left },
-    });
-  }
-  if (size === 0 || timeout !== Infinity) step.out.setTimer(sequence, (size === 0 ? 0 : timeout) as Ticks);
+  if (wait.kind === 'branches') task.round = null;
+  else startRound(step, task, wait);
 }
 
 function endTask(step: Step, task: Task, reply: HandlerReply): void {
-  const { handler, id, isTimer } = task;
+  const { handler, id, isTimer, cause } = task;
   discard(step, task);
+  if (task.branches !== undefined) for (const sequence of task.branches.values()) cancelRound(step, task, sequence);
   if (id !== null) step.out.reply(id, reply);
-  else reportUnawaited(step, `${isTimer ? 'timer' : 'request'} ${handler}`, reply);
+  else if (cause?.kind !== 'call' || !answerReaction(step, cause, reply))
+    // Nothing runs `start` or the generator of an indication again, so even a timeout must be visible.
+    reportUnawaited(step, titleOf(task), reply, cause !== undefined && cause.kind !== 'call');
   if (isTimer) step.out.setTimer(`every ${handler}`, step.program.timers[handler]?.every as Ticks);
+}
+
+/** Ends the generator of a request without a reply, because the protocol that uses this one no longer waits for it. */
+export function onAbandon(step: Step, id: unknown): void {
+  const task = step.state.tasks.values().find((each) => each.id !== null && each.id === id);
+  if (task === undefined) return;
+  discard(step, task);
+  for (const [sequence] of roundsOf(step.state, task)) cancelRound(step, task, sequence);
 }
 
 export function onAnswers(step: Step, from: NodeId, { incarnation, answers }: Answers): void {
@@ -106,11 +119,26 @@ export function onAnswers(step: Step, from: NodeId, { incarnation, answers }: An
     const round = step.state.rounds.get(sequence);
     if (round === undefined || !awaits(round, from)) continue;
     const { replies, wait } = round;
+    if (wait.kind !== undefined) {
+      onOtherAnswer(step, sequence, round, from, reply);
+      continue;
+    }
     replies.set(from, reply);
     if ('error' in reply) round.failures++;
     if (wait.members.length - round.failures < wait.size) endRound(step, sequence, round, reply);
     else if (replies.size - round.failures === wait.size) endRound(step, sequence, round, { value: resultsOf(round) });
   }
+}
+
+function onOtherAnswer(step: Step, sequence: number, round: Round, from: NodeId, reply: HandlerReply): void {
+  const { wait, replies } = round;
+  if (wait.kind === 'send') {
+    reportUnawaited(step, `send ${wait.handler} to ${from}`, reply);
+    if (replies.set(from, { value: undefined }).size === wait.size) endSend(step, sequence);
+    return;
+  }
+  const result = wait.kind === 'tested' ? countTested(round, from, reply, findTests(step.state, round, step)) : reply;
+  if (result !== undefined) endRound(step, sequence, round, result);
 }
 
 function resultsOf({ wait, replies }: Round): unknown[] {
@@ -127,34 +155,31 @@ export function onRoundTimeout(step: Step, sequence: number): void {
   if (round === undefined) return;
   const { members, size, timeout } = round.wait;
   const needsNoAnswer = members.length === 0 || size === 0;
-  endRound(
-    step,
-    sequence,
-    round,
-    needsNoAnswer ? { value: [] } : timedOut(nameOf(round.wait), timeout, missingIn(round)),
-  );
+  endRound(step, sequence, round, needsNoAnswer ? { value: [] } : timeoutOf(round, timeout));
 }
+
+const timeoutOf = (round: Round, ticks: number): HandlerReply =>
+  timedOut(nameOf(round.wait), ticks, missingIn(round), round.wait.kind !== 'until');
 
 function endRound(step: Step, sequence: number, round: Round, reply: HandlerReply): void {
   removeRound(step, sequence, round);
   const task = step.state.tasks.get(round.task) as Task;
-  (task.history.at(-1) as Action).reply = reply;
+  const { branch } = round;
+  if (branch !== undefined) task.branches?.delete(branch);
+  (task.history.at(-1) as Action).reply = branch === undefined ? reply : { value: [branch, reply] };
   advance(step, task);
-}
-
-function removeRound({ state, out }: Step, sequence: number, { wait }: Round): void {
-  state.rounds.delete(sequence);
-  if (wait.timeout !== Infinity) out.cancelTimer(sequence);
 }
 
 /** Abandons the requests whose time is up, and retransmits the calls that are due. */
 export function onPeriod(step: Step): void {
   const { tasks, rounds } = step.state;
   for (const task of tasks.values()) {
+    if (task.cause?.kind === 'call' && step.now >= task.cause.expiresAt) expire(step, task, task.cause);
     if (step.now - task.startedAt < task.timeout) continue;
+    const missing = new Set(roundsOf(step.state, task).flatMap(([, round]) => missingIn(round)));
     const round = rounds.get(task.round as number);
     if (round !== undefined) removeRound(step, task.round as number, round);
-    endTask(step, task, timedOut(task.handler, task.timeout, round === undefined ? [] : missingIn(round)));
+    endTask(step, task, timedOut(task.handler, task.timeout, missing));
   }
   for (const [sequence, round] of rounds) {
     if (++round.age === 2 * BACKOFF_PERIODS_MAX) round.age = BACKOFF_PERIODS_MAX;
@@ -162,6 +187,31 @@ export function onPeriod(step: Step): void {
     if (age > 1 && (age & (age - 1)) === 0)
       enqueue(step, missingIn(round), { sequence, handler: wait.handler, payload: wait.payload, isOneWay: false });
   }
+}
+
+/** Makes the waits of a generator in `upon` throw, so that it can clean up. */
+function expire(step: Step, task: Task, cause: CallCause): void {
+  cause.expiresAt = leaseEnd(step);
+  cause.hasExpired = true;
+  for (const [sequence, round] of roundsOf(step.state, task)) {
+    if (!step.state.rounds.has(sequence)) continue;
+    cancelRound(step, task, sequence);
+    endRound(step, sequence, round, timeoutOf(round, step.now - task.startedAt));
+  }
+}
+
+/** Returns the rounds that a task waits for, with their sequence numbers. */
+export function roundsOf({ rounds }: MemberState, task: Task): [number, Round][] {
+  const sequences = [task.round as number, ...(task.branches?.values() ?? [])];
+  return sequences.filter((each) => rounds.has(each)).map((each) => [each, rounds.get(each) as Round]);
+}
+
+/** Returns false if nothing needs to be retransmitted or timed out, as when every task waits in `until` without a limit. */
+export function needsPeriods({ tasks, rounds, conditions, sends, firstQueued, nextTask }: MemberState): boolean {
+  if (sends?.size) return true;
+  if (tasks.size === 0) return false;
+  if (!conditions?.size || rounds.size > conditions.size || firstQueued < nextTask) return true;
+  return tasks.values().some(({ timeout, cause }) => timeout !== Infinity || cause?.kind === 'call');
 }
 
 /** Returns the first call that may still be sent to a member, which can forget its replies to earlier ones. */
@@ -178,5 +228,6 @@ export function oldestCallTo({ oldest, rounds, nextSequence }: MemberState, memb
 const awaits = ({ wait, replies }: Round, member: NodeId): boolean =>
   !replies.has(member) && wait.members.includes(member);
 /** A part receives a call once, and retransmits by itself. */
-const needsSending = (round: Round, member: NodeId): boolean => round.wait.part === undefined && awaits(round, member);
-const missingIn = (round: Round): NodeId[] => round.wait.members.filter((member) => needsSending(round, member));
+const needsSending = (round: Round, member: NodeId): boolean =>
+  round.wait.part === undefined && round.wait.kind !== 'until' && awaits(round, member);
+export const missingIn = (round: Round): NodeId[] => round.wait.members.filter((member) => needsSending(round, member));

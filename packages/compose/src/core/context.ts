@@ -1,18 +1,23 @@
 /** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
 import { assertOption, type NodeId } from '@troupe/protocol';
-import type { MemberCallOptions, ProtocolContext, Waiting } from './definition.ts';
+import { type BranchRunner, join } from './branches.ts';
+import type { MemberCallOptions, ProtocolContext, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { copy, errorOf, type HandlerReply } from './outcome.ts';
-import { partReply } from './part-values.ts';
+import { partReply, unpack } from './part-values.ts';
+import { deferPartRequest } from './parts.ts';
+import { startSend, testsOf } from './rounds.ts';
 import type { Part, Step, Task, Wait } from './state.ts';
 import { pack } from './table/values.ts';
 
 /** The execution that a context belongs to. */
-export interface Runner {
+export interface Runner extends BranchRunner {
   readonly step: Step;
   readonly task: Task;
-  /** Announces the wait that the generator must yield next. */
+  /** Whether a function of `until`, `where` or `same` is running. A replay would not repeat its actions. */
+  isTesting: boolean;
+  /** Announces a wait, which the generator must start before it next has to wait. */
   create(wait: Wait): void;
   /** Runs an effect that needs no waiting. A replay returns the recorded result instead. */
   perform<T>(input: readonly unknown[], effect: () => T): T;
@@ -26,7 +31,11 @@ export class Context implements Api {
   constructor(runner: Runner) {
     this.#runner = runner;
     const { parts } = runner.step.program;
-    for (const name in parts) Reflect.set(this, name, this.#partCalls(name, parts[name] as Part));
+    for (const name in parts) {
+      const value = this.#partCalls(name, parts[name] as Part);
+      // A part hides a getter of the same name.
+      if (!Reflect.set(this, name, value)) Object.defineProperty(this, name, { value, enumerable: true });
+    }
   }
 
   get self(): NodeId {
@@ -76,16 +85,32 @@ export class Context implements Api {
   }
 
   get tell(): Api['tell'] {
-    return (given) => {
-      const members = this.#members(typeof given === 'string' ? [given] : given);
-      return this.#methods((handler, original) => {
-        const { step } = this.#runner;
-        const payload = copy(original);
-        this.#runner.perform(['tell', members, handler, payload], () =>
-          enqueue(step, members, { sequence: step.state.nextSequence++, handler, payload, isOneWay: true }),
-        );
-      });
+    return (given) =>
+      this.#oneWay('tell', given, (step, members, handler, payload) =>
+        enqueue(step, members, { sequence: step.state.nextSequence++, handler, payload, isOneWay: true }),
+      );
+  }
+
+  get send(): Api['send'] {
+    return (given) => this.#oneWay('send', given, startSend);
+  }
+
+  get until(): Api['until'] {
+    return (condition, options) => {
+      assertOption(typeof condition === 'function', 'the condition of until to be a function of the state', condition);
+      const timeout = timeoutOf(options);
+      const wait: Wait = { kind: 'until', handler: 'until', payload: null, members: [this.self], size: 1, timeout };
+      testsOf.set(wait, { condition: this.#pure(condition), original: condition });
+      return this.#wait(wait, false) as never;
     };
+  }
+
+  get parallel(): Api['parallel'] {
+    return (branches) => this.#join('parallel', branches) as never;
+  }
+
+  get race(): Api['race'] {
+    return (branches) => this.#join('race', branches) as never;
   }
 
   get sleep(): Api['sleep'] {
@@ -116,13 +141,72 @@ export class Context implements Api {
     return members;
   }
 
+  #oneWay<Calls>(name: string, given: string | readonly string[], transmit: typeof startSend): Calls {
+    const members = this.#members(typeof given === 'string' ? [given] : given);
+    return this.#methods((handler, original) => {
+      const payload = copy(original);
+      this.#runner.perform([name, members, handler, payload], () =>
+        transmit(this.#runner.step, members, handler, payload),
+      );
+    });
+  }
+
+  #join(name: 'parallel' | 'race', branches: readonly Waiting<unknown>[]): Waiting<unknown> {
+    const isValid = Array.isArray(branches) && branches.every((branch) => branch?.[Symbol.toStringTag] === 'Generator');
+    assertOption(isValid, `the argument of ${name} to be an array of calls or generators, without yield*`, branches);
+    assertOption(name === 'parallel' || branches.length > 0, 'race to have at least one branch', branches);
+    assertOption(new Set(branches).size === branches.length, `each branch of ${name} to appear once`, branches.length);
+    const created: Wait = { handler: name, payload: undefined, members: [], size: 0, timeout: Infinity };
+    this.#runner.create(created);
+    return join(this.#runner, created, [...branches]);
+  }
+
   #calls<Calls>(members: readonly NodeId[], size: number, isSingle: boolean): Calls {
     return this.#methods((handler, payload, options) =>
-      this.#wait({ handler, payload: copy(payload), members, size, timeout: timeoutOf(options) }, isSingle),
+      !isSingle && isObject(options) && ('where' in options || 'same' in options)
+        ? this.#testedCall({ handler, payload: copy(payload), members, size }, options)
+        : this.#wait({ handler, payload: copy(payload), members, size, timeout: timeoutOf(options) }, isSingle),
     );
   }
 
-  #partCalls(part: string, { definition: { on, reads, writes } }: Part): unknown {
+  #testedCall(call: Omit<Wait, 'timeout'>, { where, same, ...options }: QuorumCallOptions<unknown>): Waiting<unknown> {
+    for (const test of [where, same])
+      assertOption(test === undefined || typeof test === 'function', "'where' and 'same' to be functions", test);
+    const timeout = timeoutOf(options);
+    const wait: Wait = call.size === 0 ? { ...call, timeout } : { ...call, timeout, kind: 'tested' };
+    testsOf.set(wait, { where: where && this.#pure(where), same: same && this.#pure(same) });
+    return this.#wait(wait, false);
+  }
+
+  #pure<Inputs extends unknown[]>(test: (...inputs: Inputs) => unknown): (...inputs: Inputs) => unknown {
+    const runner = this.#runner;
+    return (...inputs) => {
+      runner.isTesting = true;
+      try {
+        return test(...inputs);
+      } finally {
+        runner.isTesting = false;
+      }
+    };
+  }
+
+  #coreCalls(part: string): unknown {
+    const call = { handler: 'request', members: [this.self], size: 1, part };
+    return {
+      request: (request: unknown, options?: MemberCallOptions) =>
+        this.#wait({ ...call, payload: pack(request, 'request'), timeout: timeoutOf(options) }, true),
+      tell: (request: unknown): void => {
+        const packed = pack(request, 'request');
+        this.#runner.perform(['tell', part, packed], () =>
+          deferPartRequest(this.#runner.step, part, null, unpack(packed)),
+        );
+      },
+    };
+  }
+
+  #partCalls(part: string, { definition }: Part): unknown {
+    if (definition === undefined) return this.#coreCalls(part);
+    const { on, reads, writes } = definition;
     const members = [this.self];
     return this.#methods(
       (handler, payload, options) =>

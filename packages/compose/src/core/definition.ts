@@ -1,5 +1,5 @@
 /** The types that the author of a protocol works with. */
-import type { NodeId } from '@troupe/protocol';
+import type { CoreShape, Effects, NodeId, ReplyTo } from '@troupe/protocol';
 import type { ArgumentsOf, HandlerTable, None, PayloadOf, ResultOf } from './handlers.ts';
 
 /** The members of a protocol. */
@@ -25,6 +25,14 @@ export interface MemberCallOptions {
   readonly timeout?: number;
 }
 
+/** The options of a call to several members. If they make a quorum impossible, it throws TROUPE_PROTOCOL_NO_QUORUM. */
+export interface QuorumCallOptions<Result> extends MemberCallOptions {
+  /** Only the results that pass this test count. A member whose result fails it is not asked again. */
+  readonly where?: (result: Result, member: NodeId) => boolean;
+  /** The results of the quorum must have equal values of this function, such as their view number. */
+  readonly same?: (result: Result, member: NodeId) => unknown;
+}
+
 /** Calls the handlers of one member. */
 export type MemberCalls<Handlers> = {
   readonly [K in keyof Handlers]: (
@@ -38,24 +46,51 @@ export type MemberCalls<Handlers> = {
  */
 export type QuorumCalls<Handlers> = {
   readonly [K in keyof Handlers]: (
-    ...call: ArgumentsOf<PayloadOf<Handlers[K]>, MemberCallOptions>
+    ...call: ArgumentsOf<PayloadOf<Handlers[K]>, QuorumCallOptions<ResultOf<Handlers[K]>>>
   ) => Waiting<ResultOf<Handlers[K]>[]>;
 };
 
-/** Sends one-way messages, which can be lost. */
+/** Calls handlers without waiting for their results. */
 export type OneWayCalls<Handlers> = {
   readonly [K in keyof Handlers]: (...call: ArgumentsOf<PayloadOf<Handlers[K]>, never>) => void;
 };
 
-/** Calls the protocols in `uses`, by name. Each has the handlers that its clients can call. */
+/** Sends requests to this member's instance of a hand-written core in `uses`. */
+export interface CoreCalls<S extends CoreShape> {
+  /** Sends a request, and waits for the core's reply. */
+  readonly request: <R extends S['Request']>(
+    request: R,
+    options?: MemberCallOptions,
+  ) => Waiting<ReplyTo<S['Request'], S['Reply'], R>>;
+  /** Sends a request without asking for a reply. It needs no `yield*`. */
+  readonly tell: (request: S['Request']) => void;
+}
+
+/** @internal The shape of a hand-written core. It is `never` for the results of `protocol` and `replicated`. */
+type ShapeOf<Part> = Part extends { readonly definition: object }
+  ? never
+  : Part extends { step(state: never, event: never, out: Effects<infer S>): void }
+    ? S
+    : never;
+
+/** @internal The options of the hand-written cores in `uses`, which receive those of their member. */
+export type PartOptions<Uses> = {
+  [K in keyof Uses]: (options: Uses[K] extends { readonly definition: object } ? unknown : OptionsOf<Uses[K]>) => void;
+}[keyof Uses] extends (options: infer All) => void
+  ? All
+  : unknown;
+/** @internal */
+type OptionsOf<Part> = Part extends { init(options: infer Options, durable: never): unknown } ? Options : unknown;
+
+/** Calls the parts in `uses`, by name. A protocol or a table has the handlers that its clients can call. */
 export type PartCalls<Uses> = {
   readonly [K in keyof Uses]: Uses[K] extends { readonly definition: infer D extends { on: unknown; reads: unknown } }
     ? MemberCalls<D extends { writes: unknown } ? D['on'] : D['on'] & D['reads']>
-    : never;
+    : CoreCalls<ShapeOf<Uses[K]>>;
 };
 
 /** The first argument of a protocol's generators. A call is retransmitted until it ends, and writes at most once at each member. */
-export interface ProtocolContext<Handlers> extends Group {
+export interface ProtocolContext<Handlers, State = unknown> extends Group {
   /** The members other than this one. */
   readonly others: readonly NodeId[];
   /** Identifies this run of the generator, across members and restarts. */
@@ -70,8 +105,29 @@ export interface ProtocolContext<Handlers> extends Group {
   readonly at: (member: string | number) => MemberCalls<Handlers>;
   /** Calls the given members, or all, and waits for `size` of them. */
   readonly quorum: (size: number, members?: readonly string[]) => QuorumCalls<Handlers>;
-  /** Sends a call once, without waiting. It needs no `yield*`. */
+  /** Sends a call once, without waiting, so it can be lost. It needs no `yield*`. */
   readonly tell: (members: string | readonly string[]) => OneWayCalls<Handlers>;
+  /**
+   * Sends a call without waiting, and retransmits it until each member has answered or this member crashes. It needs no
+   * `yield*`, and continues after the generator has ended.
+   */
+  readonly send: (members: string | readonly string[]) => OneWayCalls<Handlers>;
+  /**
+   * Waits until a function of this member's state returns a truthy value, and returns a copy of that value. The function
+   * runs now and after each write, and must not change the state. The wait ends once the writes that it saw are durable.
+   */
+  readonly until: <Result>(
+    condition: (state: State) => Result,
+    options?: MemberCallOptions,
+  ) => Waiting<Exclude<Result, false | null | undefined>>;
+  /** Runs calls or generators together, and returns all results. If one throws, the others end as in a crash. */
+  readonly parallel: <const Branches extends readonly Waiting<unknown>[]>(
+    branches: Branches,
+  ) => Waiting<{ -readonly [K in keyof Branches]: ResultOf<() => Branches[K]> }>;
+  /** Runs calls or generators together, and returns or throws as the first does. The others end as in a crash. */
+  readonly race: <const Branches extends readonly Waiting<unknown>[]>(
+    branches: Branches,
+  ) => Waiting<ResultOf<() => Branches[number]>>;
   /** Waits for a number of ticks. In a service, a tick is a millisecond. */
   readonly sleep: (ticks: number) => Waiting<void>;
   /** Returns a random integer from 0 to `n - 1`. */
@@ -81,37 +137,77 @@ export interface ProtocolContext<Handlers> extends Group {
 }
 
 /** A generator that every member runs periodically. */
-export interface ProtocolTimer<Handlers, Uses = None> {
+export interface ProtocolTimer<Handlers, Uses = None, State = unknown> {
   /** The ticks before the first run, and between the end of a run and the next one. */
   readonly every: number;
   /** If it throws anything but a timeout or a `Refusal`, that is logged, and health is degraded until a run succeeds. */
-  readonly run: (context: ProtocolContext<Handlers> & PartCalls<Uses>) => Waiting<unknown>;
+  readonly run: (context: ProtocolContext<Handlers, State> & PartCalls<Uses>) => Waiting<unknown>;
+}
+
+/** @internal The payload of the handler, or the indication of the part, that has this name. */
+type InputOf<Name, Handlers, Uses> = Name extends keyof Handlers
+  ? PayloadOf<Handlers[Name]>
+  : Name extends keyof Uses
+    ? ShapeOf<Uses[Name]>['Indication']
+    : never;
+/** @internal */
+type AnswerOf<Name, Handlers> = Name extends keyof Handlers ? ResultOf<Handlers[Name]> : unknown;
+/** @internal A function that has nothing to wait for need not be a generator. */
+type MaybeWaiting<Result> = Waiting<Result | void> | void;
+
+/** The third argument of a generator in `upon` that reacts to a call. */
+export interface HandledCall<Result> {
+  /** The member that made the call. */
+  readonly from: NodeId;
+  /** The result of the handler. */
+  readonly result: Result;
 }
 
 /** The argument of `protocol`. Write the fields in this order, so that their types are inferred. */
-export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None> {
+export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon extends string = never> {
   /** The name in traces and reports. @default 'protocol' */
   readonly name?: string;
   /**
-   * Results of `protocol` or `replicated`, which run on the same members. Generators find them in their context. The
-   * names identify their stored data.
+   * Results of `protocol` or `replicated`, or other cores, which run on the same members. Generators find them in their
+   * context. The names identify their stored data.
    */
-  readonly uses?: Uses & Record<string, { readonly definition: { readonly on: unknown } }>;
+  readonly uses?: Uses & Record<string, { readonly definition: { readonly on: unknown } } | { readonly step: unknown }>;
   /** Returns a new member's state, as plain data. A protocol without `reads` and `writes` can omit it. */
   readonly init: (group: Group) => State;
   /** Handlers that members call, and that do not change the state. */
   readonly reads?: Reads & HandlerTable<NoInfer<State>, [CallContext]>;
   /** Handlers that members call to change the state. They run again to recover it, so they must be deterministic. */
   readonly writes?: Writes & HandlerTable<NoInfer<State>, [CallContext]>;
+  /**
+   * Generators that react to a call or to an indication, by the name of the handler or of the part.
+   *
+   * One that is named after a handler starts when the handler has returned and its write is durable. The call is answered
+   * when the generator ends: with its result, or with the handler's if that is undefined. After a crash it runs again if
+   * the caller still waits. Its waits throw TROUPE_PROTOCOL_TIMEOUT 10,000 ticks after the caller has stopped waiting.
+   */
+  readonly upon?: {
+    readonly [Name in Upon]: (
+      context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+      payload: NoInfer<InputOf<Name, Reads & Writes, Uses>>,
+      call: NoInfer<Name extends keyof (Reads & Writes) ? HandledCall<AnswerOf<Name, Reads & Writes>> : undefined>,
+    ) => NoInfer<MaybeWaiting<AnswerOf<Name, Reads & Writes>>>;
+  };
+  /** Runs at each start of a member, including the first. Other generators begin when it first waits. */
+  readonly start?: (
+    context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+  ) => MaybeWaiting<unknown>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
   readonly on: On &
     Record<
       string,
-      // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
-      (context: ProtocolContext<Reads & Writes> & PartCalls<NoInfer<Uses>>, payload: any) => Waiting<unknown>
+      (
+        context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+        // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
+        payload: any,
+      ) => Waiting<unknown>
     >;
   /** Periodic work, by name. */
-  readonly timers?: Record<string, ProtocolTimer<Reads & Writes, NoInfer<Uses>>>;
+  readonly timers?: Record<string, ProtocolTimer<Reads & Writes, NoInfer<Uses>, NoInfer<State>>>;
   /**
    * Returns the state of a member that has lost its store, from the states of all others. It must keep every promise
    * that the member may have made. Without it, `storage.join` is rejected. A protocol without `init` needs none.

@@ -3,29 +3,48 @@
  * live generator is only a cache. When the state is a copy, as in the explorer or after a snapshot, the history is replayed.
  */
 import { fingerprint, isTroupeError, preview, TroupeError } from '@troupe/protocol';
+import { NEXT_BRANCH } from './branches.ts';
 import { Context, type Runner } from './context.ts';
 import type { Waiting } from './definition.ts';
 import { composeError } from './errors.ts';
 import { has, mustBe } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
 import { partReply, unpack, withData } from './part-values.ts';
-import type { Action, Part, Program, Step, Task, Wait } from './state.ts';
+import { cancelRound, startRound, testsOf } from './rounds.ts';
+import type { Action, Cause, MemberState, Part, Program, Round, Step, Task, Wait, WaitTests } from './state.ts';
 import { copyData } from './table/values.ts';
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
+const ENDLESS = `made more than ${ACTIONS_MAX} calls. Use a timer for endless work`;
+const IMPURE = 'used its context within until, where or same. Take the value before the wait, or pass { timeout }';
 
 const executions = new WeakMap<Map<number, Task>, Map<Task, Execution>>();
 
 /** Runs a task until it has to wait or has ended. */
 export function resume(step: Step, task: Task): Wait | HandlerReply {
-  const { tasks } = step.state;
-  let live = executions.get(tasks);
-  if (live === undefined) executions.set(tasks, (live = new Map()));
+  const live = executionsOf(step.state);
   let execution = live.get(task);
   if (execution === undefined || step.out.buggify('protocol: replay a generator'))
     live.set(task, (execution = new Execution(step, task)));
   return execution.resume(step);
+}
+
+function executionsOf({ tasks }: MemberState): Map<Task, Execution> {
+  let live = executions.get(tasks);
+  if (live === undefined) executions.set(tasks, (live = new Map()));
+  return live;
+}
+
+/**
+ * Returns the functions of a round's wait. Without `step`, it does not replay the task to find them. They are missing
+ * after a replay that differed, and the task then fails when it is resumed.
+ */
+export function findTests(state: MemberState, round: Round, step?: Step): WaitTests | undefined {
+  const task = state.tasks.get(round.task) as Task;
+  const live = executionsOf(state);
+  if (step !== undefined && !live.has(task)) live.set(task, new Execution(step, task)).get(task)?.resume(step);
+  return live.get(task)?.tests?.get(round.branch ?? task.history.length - 1);
 }
 
 /** Removes a task. Its generator does not continue, as after a crash. */
@@ -37,10 +56,17 @@ export function discard({ state: { tasks } }: Step, task: Task): void {
 class Execution implements Runner {
   step: Step;
   readonly task: Task;
+  isInBranch = false;
+  isTesting = false;
+  /** By the position of a wait in the history. */
+  tests: Map<number, WaitTests | undefined> | undefined;
   #generator: Waiting<unknown> | undefined;
   #position = 0;
-  /** The call that has been created and not yet waited for. */
+  /** The calls that have been created and not yet waited for. Only `parallel` and `race` need more than one. */
   #created: Wait | undefined;
+  #moreCreated: Set<Wait> | undefined;
+  /** The actions that only record which branch continued. */
+  #uncounted = 0;
   /** A mistake that ends the task, even if the generator catches it. */
   #mistake: TroupeError | undefined;
 
@@ -59,7 +85,7 @@ class Execution implements Runner {
         this.#mistake ?? (missed ? this.#differs(missed, `an exception (${error})`) : error),
         this.task.handler,
       );
-      if (step.state.parts !== undefined && isTroupeError(error, 'TROUPE_REFUSED') && reply.error.code === error.code)
+      if (this.#isPacked && isTroupeError(error, 'TROUPE_REFUSED') && reply.error.code === error.code)
         return withData(reply.error, error.data);
       const isMisleading =
         promisesNoEffect(reply) && this.task.history.some((action) => mayHaveWritten(step.program, action));
@@ -68,11 +94,32 @@ class Execution implements Runner {
   }
 
   create(wait: Wait): void {
-    this.#mustHaveWaited();
-    this.#created = wait;
+    if (this.isTesting) throw this.#invalid(IMPURE);
+    if (this.#created === undefined) this.#created = wait;
+    else if ((this.#moreCreated ??= new Set()).add(wait).size > ACTIONS_MAX) throw this.#invalid(ENDLESS);
+  }
+
+  claim(wait: unknown): void {
+    if (wait !== undefined && wait === this.#created) this.#created = undefined;
+    else if (!this.#moreCreated?.delete(wait as Wait))
+      throw this.#invalid('used yield. Use yield* on a call or on sleep');
+  }
+
+  begin(wait: Wait): number {
+    this.claim(wait);
+    const position = this.#position;
+    const isNew = position === this.task.history.length;
+    this.#nextWait(wait);
+    if (isNew) startRound(this.step, this.task, wait, position);
+    return position;
+  }
+
+  cancel(position: number): void {
+    cancelRound(this.step, this.task, this.task.branches?.get(position));
   }
 
   perform<T>(input: readonly unknown[], effect: () => T): T {
+    if (this.isTesting) throw this.#invalid(IMPURE);
     const action = this.#next(input);
     action.reply ??= { value: effect() };
     return (action.reply as { readonly value: T }).value;
@@ -88,25 +135,37 @@ class Execution implements Runner {
         this.#mustHaveWaited();
         const missed = history[this.#position];
         if (missed !== undefined) throw this.#differs(missed, 'a return');
-        return { value: this.step.state.parts === undefined ? copy(value) : copyData(value, 'result') };
+        return { value: this.#isPacked ? copyData(value, 'result') : copy(value) };
       }
-      const wait = this.#created;
-      if (wait === undefined || value !== wait) throw this.#invalid('used yield. Use yield* on a call or on sleep');
-      this.#created = undefined;
-      reply = this.#next(wait).reply;
+      const wait = value as Wait;
+      if (wait === NEXT_BRANCH) this.#uncounted++;
+      else this.claim(wait);
+      this.#mustHaveWaited();
+      reply = this.#nextWait(wait).reply;
       if (reply === null) return wait;
     }
   }
 
+  /** A protocol with parts exchanges the values of actors with its clients. Members exchange only plain data. */
+  get #isPacked(): boolean {
+    return this.step.state.parts !== undefined && this.task.cause === undefined;
+  }
+
   #start(): Waiting<unknown> {
     const { on, timers } = this.step.program;
-    const { handler, payload, isTimer } = this.task;
+    const { handler, payload, isTimer, cause } = this.task;
+    if (cause !== undefined) return react(this.step.program, handler, new Context(this), cause);
     const generator = (isTimer ? timers[handler]?.run : on[handler])?.(
       new Context(this),
       this.step.state.parts === undefined || isTimer ? copy(payload) : unpack(payload),
     ) as Waiting<unknown>;
     mustBe(typeof generator?.next === 'function', `'${handler}' to be a generator, or to return a call`, generator);
     return generator;
+  }
+
+  #nextWait(wait: Wait): Action {
+    if (wait.kind !== undefined) (this.tests ??= new Map()).set(this.#position, testsOf.get(wait));
+    return this.#next(wait);
   }
 
   #next(input: Action['input']): Action {
@@ -116,16 +175,16 @@ class Execution implements Runner {
     if (recorded !== undefined && fingerprint(recorded.input) !== fingerprint(input))
       throw this.#differs(recorded, textOf(input));
     if (recorded !== undefined) return recorded;
-    if (history.length >= ACTIONS_MAX)
-      throw this.#invalid(`made more than ${ACTIONS_MAX} calls. Use a timer for endless work`);
+    if (history.length - this.#uncounted >= ACTIONS_MAX) throw this.#invalid(ENDLESS);
     const action = { input, reply: null };
     history.push(action);
     return action;
   }
 
   #mustHaveWaited(): void {
-    if (this.#created !== undefined)
-      throw this.#invalid(`did not wait for '${nameOf(this.#created)}'. Put yield* before it, or use tell`);
+    const wait = this.#created ?? this.#moreCreated?.values().next().value;
+    if (wait !== undefined)
+      throw this.#invalid(`did not wait for '${nameOf(wait)}'. Put yield* before it, or use tell`);
   }
 
   #invalid(problem: string): TroupeError {
@@ -142,16 +201,38 @@ class Execution implements Runner {
   }
 }
 
+/** Runs the generator in `start` or `upon`. A function that has nothing to wait for may return nothing instead. */
+function* react({ start, upon }: Program, handler: string, context: Context, cause: Cause): Waiting<unknown> {
+  let generator: unknown;
+  if (cause.kind === 'start') generator = start?.(context, undefined);
+  else if (cause.kind === 'indication') generator = upon?.[handler]?.(context, unpack(cause.indication));
+  else
+    generator = upon?.[handler]?.(context, copy(cause.call.payload), { from: cause.from, result: copy(cause.result) });
+  const isValid = generator === undefined || typeof (generator as Waiting<unknown>)?.next === 'function';
+  mustBe(isValid, `'${handler}' to be a generator, or to return a call or nothing`, generator);
+  const value = generator === undefined ? undefined : yield* generator as Waiting<unknown>;
+  if (cause.kind !== 'call') return undefined;
+  return value === undefined ? cause.result : value;
+}
+
+/** Names a task in reports. */
+export function titleOf({ handler, isTimer, cause }: Task): string {
+  if (cause === undefined) return `${isTimer ? 'timer' : 'request'} ${handler}`;
+  return cause.kind === 'start' ? handler : `upon ${handler}`;
+}
+
 export const nameOf = ({ part, handler }: Wait): string => (part === undefined ? handler : `${part}.${handler}`);
 
 /** These kinds tell a client that its request had no effect. */
 const promisesNoEffect = (reply: HandlerReply | null): boolean =>
   reply !== null && 'error' in reply && (reply.error.kind === 'invalid' || reply.error.kind === 'overloaded');
 
-function mayHaveWritten({ writes, parts }: Program, { input, reply }: Action): boolean {
-  if (!('handler' in input)) return input[0] === 'tell';
-  if (input.part === undefined) return has(writes, input.handler);
-  return has((parts[input.part] as Part).definition.on, input.handler) && !promisesNoEffect(reply && partReply(reply));
+function mayHaveWritten({ writes, upon = {}, parts }: Program, { input, reply }: Action): boolean {
+  if (!('handler' in input)) return input[0] === 'tell' || input[0] === 'send';
+  const { handler, part, kind } = input;
+  if (part === undefined) return kind !== 'until' && (has(writes, handler) || has(upon, handler));
+  const { definition } = parts[part] as Part;
+  return !definition || (has(definition.on, handler) && !promisesNoEffect(reply && partReply(reply)));
 }
 
 const textOf = (input: Action['input']): string =>

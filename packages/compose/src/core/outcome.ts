@@ -49,10 +49,10 @@ export function failed(thrown: unknown, handler: string): { readonly error: Hand
 export const afterWrite = (reply: HandlerReply): HandlerReply =>
   'error' in reply && reply.error.code !== 'TROUPE_REFUSED' ? { error: { ...reply.error, kind: 'failed' } } : reply;
 
-export function timedOut(handler: string, timeout: number, missing: Iterable<string>): HandlerReply {
+export function timedOut(handler: string, timeout: number, missing: Iterable<string>, isCall = true): HandlerReply {
   const members = [...missing].sort();
   const cause = members.length === 0 ? '' : ` These members have not answered: ${members.join(', ')}.`;
-  const message = `'${handler}' timed out after ${timeout} ticks, and may have taken effect.${cause}`;
+  const message = `'${handler}' timed out after ${timeout} ticks${isCall ? ', and may have taken effect' : ''}.${cause}`;
   return { error: { code: 'TROUPE_PROTOCOL_TIMEOUT', kind: 'outcome-unknown', message, data: { handler, members } } };
 }
 
@@ -64,7 +64,12 @@ export function errorOf({ code, kind, message, data }: HandlerFailure): TroupeEr
     : new (refusal.type as unknown as new (message: string, data: object) => TroupeError)(message, copyData(data));
 }
 
-const EXPECTED: readonly string[] = ['TROUPE_REFUSED', 'TROUPE_PROTOCOL_TIMEOUT', 'TROUPE_SERVICE_OVERLOADED'];
+const EXPECTED: readonly string[] = [
+  'TROUPE_REFUSED',
+  'TROUPE_PROTOCOL_TIMEOUT',
+  'TROUPE_PROTOCOL_NO_QUORUM',
+  'TROUPE_SERVICE_OVERLOADED',
+];
 
 /** Returns the message of a failure that a correct protocol never has. */
 export const defectIn = (reply: HandlerReply): string | undefined =>

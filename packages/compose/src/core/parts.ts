@@ -1,10 +1,9 @@
 /**
- * Runs the protocols in `uses` inside a member. A call of a part is a round that only this member answers, so it has
+ * Runs the cores in `uses` inside a member. A call of a part is a round that only this member answers, so it has
  * the timeouts and the replay of any other call. The part's reply waits in `step.answers`, so no core is re-entered.
  */
 import {
   type AnyShape,
-  type Core,
   type Effects,
   type Event,
   type KeyedName,
@@ -12,16 +11,23 @@ import {
   PartPort,
   type RequestId,
 } from '@troupe/protocol';
-import { problemIn, reportProblem } from '@troupe/protocol/internal';
-import { Context } from './context.ts';
+import { CopyingPort, needsCopies, problemIn, reportProblem } from '@troupe/protocol/internal';
 import { has, isObject, mustBe } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
-import type { Part, Step } from './state.ts';
+import { unpack } from './part-values.ts';
+import type { Part, Round, Step, Task } from './state.ts';
 import { PARTS_FORMAT } from './stored-parts.ts';
 import { pack } from './table/values.ts';
 
 /** The host reaches a part with this handler and the payload `{ name, request }`, and receives the part's reply. */
 export const PART_REQUEST = 'troupe/part';
+
+/** A `protocol` ends the generator of the request whose id is the payload. */
+export const ABANDON = 'troupe/abandon';
+
+/** A part may have the name of any other field of the context, because those were added later. */
+const RESERVED_NAMES: readonly string[] =
+  'self nodes others id local majority all at quorum tell sleep random now'.split(' ');
 
 /** The states of the members that are about to stop. Their generators no longer call parts, which are being saved. */
 export const stoppingMembers: WeakSet<object> = new WeakSet();
@@ -31,9 +37,15 @@ export function checkParts(uses: Readonly<Record<string, Part>>): Record<string,
   mustBe(!Array.isArray(uses), "'uses' to be an object, such as { store }", 'an array');
   const parts = Object.entries(uses).sort(([a], [b]) => (a < b ? -1 : 1));
   for (const [name, part] of parts) {
-    mustBe(!(name in Context.prototype), "each name in 'uses' to differ from the fields of the context", name);
-    const isValid = typeof part?.step === 'function' && isObject(part.definition?.on);
-    mustBe(isValid, `uses.${name} to be the result of protocol or replicated`, part?.name ?? part);
+    mustBe(
+      !RESERVED_NAMES.includes(name) && !(name in {}),
+      "each name in 'uses' to differ from the fields of the context",
+      name,
+    );
+    const isValid =
+      typeof part?.step === 'function' &&
+      (part.definition === undefined ? typeof part.init === 'function' : isObject(part.definition?.on));
+    mustBe(isValid, `uses.${name} to be the result of protocol or replicated, or another core`, part?.name ?? part);
   }
   return Object.fromEntries(parts);
 }
@@ -41,7 +53,28 @@ export function checkParts(uses: Readonly<Record<string, Part>>): Record<string,
 export function stepPart(step: Step, name: string, event: Event<AnyShape>): void {
   const { program, state, out } = step;
   if (!has(program.parts, name)) return out.ignore('an event for a part that this member does not use');
-  (program.parts[name] as Core<AnyShape>).step(state.parts?.[name], event, new NamedPort(step, name));
+  const part = program.parts[name] as Part;
+  if (part.definition !== undefined) return part.step(state.parts?.[name], event, new NamedPort(step, name));
+  const port = new CorePort(step, name, part);
+  part.step(state.parts?.[name], event, needsCopies(part) ? new CopyingPort().onto(port) : port);
+}
+
+/** Passes the call of a round to its part. */
+export function callPart(step: Step, task: Task, id: number, { wait, branch }: Round): void {
+  const { now, program, state } = step;
+  const name = wait.part as string;
+  const payload = unpack(wait.payload);
+  if (program.parts[name]?.definition === undefined) return deferPartRequest(step, name, id, payload);
+  // The part stops working on the call when this task has stopped waiting.
+  const timeout = Math.max(0, Math.min(wait.timeout, task.startedAt + task.timeout - now));
+  const request = { handler: wait.handler, payload, timeout };
+  if (branch !== undefined || step.deferred !== undefined) deferPartRequest(step, name, id, request);
+  else if (!stoppingMembers.has(state)) stepPart(step, name, { kind: 'request', now, id, request });
+}
+
+export function deferPartRequest(step: Step, name: string, id: number | null, request: unknown): void {
+  if (stoppingMembers.has(step.state)) return;
+  (step.deferred ??= []).push(() => stepPart(step, name, { kind: 'request', now: step.now, id, request }));
 }
 
 /** Passes an event to the part that it names. Returns false if it is for the member itself. */
@@ -63,40 +96,62 @@ export function routeToPart(step: Step, event: Event<AnyShape>): boolean {
 const isOfPart = (name: Name): name is KeyedName => typeof name === 'object';
 
 class NamedPort extends PartPort {
-  readonly #step: Step;
-  readonly #name: string;
+  protected readonly step: Step;
+  protected readonly name: string;
 
-  constructor(step: Step, name: string) {
-    super();
-    this.#step = step;
-    this.#name = name;
+  constructor(step: Step, name: string, part?: Part) {
+    super(part);
+    this.step = step;
+    this.name = name;
   }
 
   override reply(id: RequestId | null, reply: HandlerReply): void {
     // The id of a round is a number, and that of a `PART_REQUEST` is wrapped.
     if (typeof id === 'object') return super.reply(id?.name ?? null, reply);
-    const { self, incarnation } = this.#step.state;
+    const { self, incarnation } = this.step.state;
     const answers = [{ sequence: id as number, reply: { value: pack(reply, 'reply') } }];
-    this.#step.answers.push({ to: self, message: { kind: 'answers', incarnation, answers } });
+    this.step.answers.push({ to: self, message: { kind: 'answers', incarnation, answers } });
   }
 
   /** Two parts can report the same topic, and one must not clear the problem of the other. */
   override ignore(reason: string): void {
     const problem = problemIn(reason);
     if (problem === undefined) super.ignore(reason);
-    else reportProblem(this.out, `part ${this.#name}, ${problem[0]}`, problem[1]);
+    else reportProblem(this.out, `part ${this.name}, ${problem[0]}`, problem[1]);
   }
 
   protected override get out(): Effects<AnyShape> {
-    return this.#step.out as Effects<AnyShape>;
+    return this.step.out as Effects<AnyShape>;
   }
 
   protected override scope(name: Name): KeyedName {
-    return { key: this.#name, generation: 0, name };
+    return { key: this.name, generation: 0, name };
   }
 
   protected override tag(field: string, value: unknown): unknown {
-    const part = this.#name;
+    const part = this.name;
     return field === 'record' ? { format: PARTS_FORMAT, part, record: value } : { kind: 'part', part, message: value };
+  }
+}
+
+/** The port of a core that has no handlers. Its indications start the generator in `upon` that has its name. */
+class CorePort extends NamedPort {
+  override reply(id: RequestId | null, reply: HandlerReply): void {
+    super.reply(id, typeof id === 'number' ? { value: reply } : reply);
+  }
+
+  override indicate(value: unknown): void {
+    const { program, answers } = this.step;
+    if (!has(program.upon ?? {}, this.name)) return;
+    const indication = pack(value, 'indication');
+    answers.push({ to: null, causes: [{ kind: 'indication', part: this.name, indication }] });
+  }
+
+  override request(): void {
+    mustBe(false, `uses.${this.name} to be stacked on the layer that it sends requests to`, 'a core without it');
+  }
+
+  override apply(): void {
+    mustBe(false, `uses.${this.name} to need no state machine, unlike raft. Use replicated for that`, 'a command');
   }
 }

@@ -2,13 +2,25 @@
 import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks } from '@troupe/protocol';
 import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
 import { beginIncarnation, fold, initialStore, onCalls, onSave, rebuiltStore, write } from './callee.ts';
-import { oldestCallTo, onAnswers, onPeriod, onRequest, onRoundTimeout, startQueued, startTask } from './caller.ts';
+import {
+  addCausedTask,
+  needsPeriods,
+  oldestCallTo,
+  onAbandon,
+  onAnswers,
+  onPeriod,
+  onRequest,
+  onRoundTimeout,
+  startQueued,
+  startTask,
+} from './caller.ts';
 import { checksumOf } from './checksums.ts';
-import type { Group, ProtocolDefinition, ProtocolOptions } from './definition.ts';
+import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Waiting } from './definition.ts';
 import {
   checkFields,
   checkHandlers,
   type Defined,
+  has,
   isObject,
   mustBe,
   mustHaveFormat,
@@ -16,8 +28,8 @@ import {
   SAVE,
 } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
-import { checkParts, routeToPart, stepPart } from './parts.ts';
-import type { Call, Calls, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
+import { ABANDON, checkParts, routeToPart, stepPart } from './parts.ts';
+import type { Call, Calls, Held, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
 
 const FIELDS = {
@@ -26,14 +38,23 @@ const FIELDS = {
   init: 'function',
   reads: 'object',
   writes: 'object',
+  upon: 'object',
+  start: 'function',
   on: 'object',
   timers: 'object',
   rebuild: 'function',
 };
 
+/** Generators in `upon` can start each other without waiting. After this many turns, they let other events in. */
+const TURNS_MAX = 64;
+
 /** @internal */
 type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, 'init'> &
   Partial<Pick<Definition, 'init'>>;
+
+/** @internal It keeps a definition without `start` from restricting the variants that spread it. */
+// biome-ignore lint/suspicious/noExplicitAny: the variant has another context.
+type AnyStart = (context: any) => Waiting<unknown> | undefined;
 
 const noState = (): object => ({});
 
@@ -64,10 +85,20 @@ export const findProgram = (core: { readonly step?: object }): Program | undefin
  * });
  * ```
  */
-export function protocol<State extends object, On, Reads = None, Writes = None, Uses = None>(
-  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses>>,
-): Core<Protocol<State, On>> &
-  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses>, { uses: Uses; reads: Reads; writes: Writes; on: On }> {
+export function protocol<
+  State extends object,
+  On,
+  Reads = None,
+  Writes = None,
+  Uses = None,
+  Upon extends string = never,
+>(
+  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>>,
+): Core<Protocol<State, On, PartOptions<Uses>>> &
+  Defined<
+    ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>,
+    { uses: Uses; reads: Reads; writes: Writes; start?: AnyStart; on: On }
+  > {
   const isStateless = isObject(given) && (given.init ?? given.reads ?? given.writes) === undefined;
   const definition = (isStateless ? { ...given, init: noState } : given) as ProtocolDefinition<
     State,
@@ -76,7 +107,7 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
     On
   >;
   checkFields('protocol', definition, FIELDS);
-  const { name = 'protocol', uses = {}, init, reads = {}, writes = {}, on, timers = {} } = definition;
+  const { name = 'protocol', uses = {}, init, reads = {}, writes = {}, upon, start, on, timers = {} } = definition;
   const { rebuild = Object.is(init, noState) && Object.keys(writes).length === 0 ? noState : undefined } = definition;
   const parts = checkParts(uses as Program['parts']);
   checkHandlers([reads, writes], false);
@@ -90,7 +121,9 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
     checkHandlers([{ [`timers.${key}.run`]: timer.run }], true);
   }
   const code = checksumOf(`${Object.entries(writes)}`);
-  const program = { parts, writes, code, handlers: { ...reads, ...writes }, on, timers } as unknown as Program;
+  const handlers = { ...reads, ...writes };
+  const program = { parts, writes, code, handlers, upon, start, on, timers } as unknown as Program;
+  checkReactions(program);
   const core: OwnCore = {
     name,
     rejectsOlderCopy: true,
@@ -101,7 +134,7 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
       ),
     fold: (durable, record) => fold(program.writes, durable, record),
     step(state, event, out) {
-      const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [] };
+      const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [], deferred: undefined };
       if (state.parts === undefined || !routeToPart(step, event)) dispatch(step, event);
       flush(step);
     },
@@ -117,6 +150,15 @@ export function protocol<State extends object, On, Reads = None, Writes = None, 
     ...withStoredParts(core, parts),
     definition: { ...definition, uses, reads, writes },
   }) as never;
+}
+
+function checkReactions({ upon = {}, start, handlers, parts }: Program): void {
+  checkHandlers([upon], true);
+  if (start !== undefined) checkHandlers([{ start }], true);
+  for (const name of Object.keys(upon)) {
+    const isCore = has(parts, name) && parts[name]?.definition === undefined;
+    mustBe(has(handlers, name) !== isCore, "each name in 'upon' to be either a handler or a core in 'uses'", name);
+  }
 }
 
 function groupOf({ self, nodes }: Group): Group {
@@ -153,9 +195,11 @@ function dispatch(step: Step, event: Event<Member>): void {
   switch (event.kind) {
     case 'start':
       for (const [name, { every }] of Object.entries(step.program.timers)) out.setTimer(`every ${name}`, every);
+      if (step.program.start !== undefined) addCausedTask(step, { kind: 'start' });
       for (const name in step.program.parts) stepPart(step, name, event);
       return beginIncarnation(step);
     case 'request':
+      if (event.id === null && event.request?.handler === ABANDON) return onAbandon(step, event.request.payload);
       return event.request?.handler === SAVE ? onSave(step, event.id) : onRequest(step, event);
     case 'message': {
       const { from, message } = event;
@@ -191,26 +235,48 @@ function onTimeout(step: Step, timer: Member['Timer']): void {
   else if (state.writing !== null) out.persist('log', state.writing.record);
 }
 
-/** Handles the member's calls to itself, which can cause further calls, and then sends and stores the rest. */
-function flush(step: Step): void {
+/** Handles the member's calls to itself and to its parts, which can cause further calls, and sends the answers. */
+function settle(step: Step): void {
   const { state, out, outbox, answers } = step;
   const { self } = state;
-  while (outbox.has(self) || answers.length > 0) {
+  for (let turns = 0; outbox.has(self) || answers.length > 0 || step.deferred !== undefined; ) {
+    const { deferred } = step;
+    step.deferred = undefined;
+    if (deferred !== undefined) for (const run of deferred) run();
     const own = outbox.get(self);
     outbox.delete(self);
     if (own !== undefined) onCalls(step, self, callsTo(state, self, own, true));
-    for (const { to, message } of answers.splice(0)) {
-      if (to === self) onAnswers(step, self, message);
-      else
-        for (const page of pagesOf(message.answers, ({ reply }) => reply)) out.send(to, { ...message, answers: page });
-    }
+    if (!release(step, answers.splice(0))) continue;
+    if (++turns <= TURNS_MAX) startQueued(step);
+    else out.send(self, 'start-queued');
   }
+}
+
+/** Returns whether it has queued generators. */
+function release(step: Step, items: Held): boolean {
+  let hasCauses = false;
+  for (const held of items) {
+    if (held.to === null) {
+      for (const cause of held.causes) addCausedTask(step, cause);
+      hasCauses = true;
+    } else if (held.to === step.state.self) onAnswers(step, held.to, held.message);
+    else
+      for (const page of pagesOf(held.message.answers, ({ reply }) => reply))
+        step.out.send(held.to, { ...held.message, answers: page });
+  }
+  return hasCauses;
+}
+
+/** Ends a step: sends its calls, and stores its writes. */
+function flush(step: Step): void {
+  const { state, out, outbox } = step;
+  settle(step);
   for (const [to, calls] of outbox) {
     const pages = pagesOf(calls, ({ payload }) => payload);
     for (const page of pages) out.send(to, callsTo(state, to, page, page === pages.at(-1)));
   }
   if (state.writing === null && state.open.writes.length > 0) write(step);
-  if (state.isTicking || state.tasks.size === 0) return;
+  if (state.isTicking || !needsPeriods(state)) return;
   state.isTicking = true;
   out.setTimer('retransmit', state.period);
 }

@@ -33,11 +33,14 @@ export interface Answers {
 }
 
 /** @internal The replies to one caller's recent writes, by which duplicates are recognized. */
-export interface Session {
+export interface Session<Reply = HandlerReply> {
   readonly incarnation: number;
   oldest: number;
-  readonly replies: Map<number, HandlerReply>;
+  readonly replies: Map<number, Reply>;
 }
+
+/** @internal By call: null while its write is not durable, then the number of its task, and then the answer. */
+export type ReactionSession = Session<HandlerReply | number | null>;
 
 /** @internal */
 export interface Stored<State = unknown> extends Guarded<State>, Group {
@@ -83,7 +86,36 @@ export interface Wait {
   readonly timeout: number;
   /** The part that is called. Its reply counts as the answer of this member. */
   readonly part?: string;
+  /** Absent for a sleep and an ordinary call. A `tested` call has `where` or `same`. */
+  readonly kind?: 'until' | 'tested' | 'send' | 'branches';
 }
+
+/** @internal */
+export interface WaitTests {
+  readonly condition?: (state: unknown) => unknown;
+  /** The condition as the user wrote it, for reports. */
+  readonly original?: object;
+  readonly where?: ((reply: unknown, member: NodeId) => unknown) | undefined;
+  readonly same?: ((reply: unknown, member: NodeId) => unknown) | undefined;
+}
+
+/** @internal A call whose handler has run, and has a generator in `upon`. */
+export interface CallCause {
+  readonly kind: 'call';
+  readonly from: NodeId;
+  readonly incarnation: number;
+  readonly call: Call;
+  readonly result: unknown;
+  /** Each retransmission postpones it. */
+  expiresAt: number;
+  hasExpired?: true;
+}
+
+/** @internal What starts a generator besides a request or a timer. The indication is packed. */
+export type Cause =
+  | CallCause
+  | { readonly kind: 'start' }
+  | { readonly kind: 'indication'; readonly part: string; readonly indication: unknown };
 
 /** @internal One thing that a generator did, and its result. */
 export interface Action {
@@ -91,7 +123,7 @@ export interface Action {
   reply: HandlerReply | null;
 }
 
-/** @internal A run of a generator, for a request or a timer. */
+/** @internal A run of a generator, for a request, a timer or another cause. */
 export interface Task extends HandlerRequest {
   readonly number: number;
   readonly isTimer: boolean;
@@ -101,6 +133,9 @@ export interface Task extends HandlerRequest {
   readonly history: Action[];
   /** The sequence number of the round that it waits for. */
   round: number | null;
+  /** The rounds that its branches wait for, by their position in the history. */
+  branches?: Map<number, number>;
+  cause?: Cause;
 }
 
 /** @internal A call in flight. */
@@ -111,10 +146,17 @@ export interface Round {
   failures: number;
   /** The number of retransmission periods that have ended. */
   age: number;
+  /** Its key in the task's `branches`. */
+  branch?: number;
+  /** The members whose replies have passed `where`, by the fingerprint of `same`. */
+  groups?: Map<string, NodeId[]>;
 }
 
-/** @internal */
-export type Held = { readonly to: NodeId; readonly message: Answers }[];
+/** @internal Answers to send, and generators to start. */
+export type Held = (
+  | { readonly to: NodeId; readonly message: Answers }
+  | { readonly to: null; readonly message?: undefined; readonly causes: readonly Cause[] }
+)[];
 
 /** @internal */
 export interface MemberState<State = unknown> extends Stored<State> {
@@ -138,11 +180,16 @@ export interface MemberState<State = unknown> extends Stored<State> {
   readonly failing: Set<string>;
   /** The states of the protocols in `uses`, if there are any. */
   parts?: Readonly<Record<string, unknown>>;
+  /** The rounds of `until` whose conditions have not held yet. */
+  conditions?: Set<number>;
+  /** The rounds of `send`, oldest first. */
+  sends?: Set<number>;
+  reactions?: Map<NodeId, ReactionSession>;
 }
 
 /** @internal */
-export type Member<State = unknown, Request = HandlerRequest> = Shape<{
-  Options: ProtocolOptions;
+export type Member<State = unknown, Request = HandlerRequest, PartOptions = unknown> = Shape<{
+  Options: ProtocolOptions & PartOptions;
   State: MemberState<State>;
   Durable: Stored<State>;
   Record: LogRecord;
@@ -156,11 +203,11 @@ export type Member<State = unknown, Request = HandlerRequest> = Shape<{
 }>;
 
 /** The shape of the core that `protocol` returns. A member's state is `state.data`. */
-export type Protocol<State, On> = Member<State, RequestsOf<On>>;
+export type Protocol<State, On, PartOptions = unknown> = Member<State, RequestsOf<On>, PartOptions>;
 
-/** A core from `protocol` or `replicated`. Only the definition of the former has `writes`. */
+/** A core in `uses`. Those from `protocol` and `replicated` have a definition, and only the former has `writes`. */
 export interface Part extends Core<AnyShape> {
-  readonly definition: {
+  readonly definition?: {
     readonly uses?: Program['parts'];
     readonly on: AnyTable;
     readonly reads: AnyTable;
@@ -178,6 +225,9 @@ export interface Program {
   readonly handlers: AnyTable;
   readonly on: AnyTable;
   readonly timers: Readonly<Record<string, { readonly every: Ticks; readonly run: AnyTable[string] }>>;
+  readonly start: AnyTable[string] | undefined;
+  /** By the name of a handler or of a part. */
+  readonly upon: AnyTable | undefined;
 }
 
 /** The context of one step. */
@@ -190,4 +240,6 @@ export interface Step {
   readonly outbox: Map<NodeId, Call[]>;
   /** The answers to send when the step ends. */
   readonly answers: Held;
+  /** Steps of parts, which must not run within a generator that could catch their exceptions. */
+  deferred: (() => void)[] | undefined;
 }

@@ -59,7 +59,7 @@ export function withStoredParts(core: OwnCore, parts: Program['parts']): Core<An
       return stored;
     },
   };
-  if (rebuildOwn !== undefined && (rebuild !== undefined || entries.length === 0))
+  if (rebuildOwn !== undefined && (rebuild !== undefined || entries.every(([, part]) => part.fold === undefined)))
     whole.rebuild = (options, others) => {
       const stores = others.map(open);
       const [owns, theirParts] = [stores.flatMap(({ own }) => own ?? []), stores.map((stored) => stored.parts)];

@@ -3,8 +3,9 @@ import { defectIn, type HandlerReply } from './outcome.ts';
 import type { Step } from './state.ts';
 
 /** Shows the failure of work that has no caller in the log and in health, until the same work succeeds. */
-export function reportUnawaited({ state: { failing }, out }: Step, topic: string, reply: HandlerReply): void {
-  const defect = defectIn(reply);
+export function reportUnawaited(step: Step, topic: string, reply: HandlerReply, isStrict = false): void {
+  const { failing } = step.state;
+  const defect = isStrict && 'error' in reply ? reply.error.message : defectIn(reply);
   if (defect !== undefined) failing.add(topic);
-  if (defect !== undefined || failing.delete(topic)) reportProblem(out, topic, defect);
+  if (defect !== undefined || failing.delete(topic)) reportProblem(step.out, topic, defect);
 }

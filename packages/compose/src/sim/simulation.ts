@@ -9,6 +9,7 @@ import { type HandlerRequest, mustBe } from '../core/handlers.ts';
 import { nestedCores } from '../core/nested-cores.ts';
 import { defectIn, type HandlerReply } from '../core/outcome.ts';
 import type { HandlerShape } from '../service/define-protocol.ts';
+import { describeWaits } from './waits.ts';
 import { handlersOf, STILL_WAITING, type Workload, waitCheckOf } from './workload.ts';
 
 /** The options of `simulation`. */
@@ -76,7 +77,8 @@ export function simulation<S extends HandlerShape>(
     throw optionInvalid('settleTicks', 'a positive integer', settleTicks);
   const finalAt = SAFETY_TICKS + settleTicks;
   const schedule = { finalAt, probeAt: finalAt + settleTicks };
-  const elections = nestedCores(core).filter(({ table }) => table).length;
+  const nested = nestedCores(core);
+  const elections = nested.filter(({ table }) => table).length;
   const mayWait = waitCheckOf(workload);
   const requestOf: RequestOf = (index, n, key) => {
     const handler = handlers.at(index) as string;
@@ -108,16 +110,25 @@ export function simulation<S extends HandlerShape>(
           historyOf(events.slice(0, probes?.from)),
           [...finals.values()].flatMap((reply) => (reply !== null && 'value' in reply ? [reply.value] : [])),
         ),
-      'every running member answers in the end': ({ observed }) =>
+      'every running member answers in the end': ({ observed, nodes }) =>
         observed.finals
           .values()
           .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
-        'A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.',
-      'every handler answers in the end': ({ observed: { events, probes } }) =>
+        `A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.${describeWaits(nested, nodes)}`,
+      'every handler answers in the end': ({ observed: { events, probes }, nodes }) =>
         mayWait === undefined ||
         !probes?.unanswered.size ||
         mayWait(withWaits(events, probes.unanswered)) ||
-        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.`,
+        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.${describeWaits(nested, nodes)}`,
+      ...(nested.some(({ program }) => program?.start) && {
+        'start ends at every running member': ({ nodes }) => {
+          const waits = describeWaits(nested, nodes, ({ cause }) => cause?.kind === 'start');
+          return (
+            waits === '' ||
+            `The generator in start has not ended. Use a timer for work that may wait for ever, or send for a member that may stay down.${waits}`
+          );
+        },
+      }),
     },
     sometimes: {
       'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok'),

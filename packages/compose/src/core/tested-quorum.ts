@@ -1,0 +1,45 @@
+/** Collects the replies of a call with `where` or `same`. */
+import { fingerprint, type NodeId } from '@troupe/protocol';
+import { mustBe } from './handlers.ts';
+import { copy, failed, type HandlerReply } from './outcome.ts';
+import type { Round, WaitTests } from './state.ts';
+
+/** Adds a reply to the round. Returns the round's result, or undefined while it needs more replies. */
+export function countTested(
+  round: Round,
+  from: NodeId,
+  given: HandlerReply,
+  tests?: WaitTests,
+): HandlerReply | undefined {
+  const { replies, wait } = round;
+  const groups = (round.groups ??= new Map<string, NodeId[]>());
+  let reply = given;
+  try {
+    const key = 'value' in reply ? groupOf(copy(reply.value), from, tests as WaitTests) : undefined;
+    if (key !== undefined) groups.set(key, [...(groups.get(key) ?? []), from]);
+  } catch (error) {
+    // A malformed reply can make a test throw, and must not end the call while the others can still make a quorum.
+    reply = failed(error, `test of ${wait.handler}`);
+  }
+  replies.set(from, reply);
+  if ('error' in reply) round.failures++;
+  const largest = groups.values().reduce((most, group) => (group.length > most.length ? group : most), []);
+  if (largest.length === wait.size) {
+    const members = wait.members.filter((member) => largest.includes(member));
+    return { value: members.map((member) => (replies.get(member) as { readonly value: unknown }).value) };
+  }
+  if (largest.length + wait.members.length - replies.size >= wait.size) return undefined;
+  if (wait.members.length - round.failures < wait.size) return reply;
+  const { handler, size } = wait;
+  const members = wait.members.filter((member) => replies.has(member) && !largest.includes(member));
+  const message = `'${handler}' cannot get ${size} replies that pass its test, and may have taken effect. The replies of these members do not count: ${members.join(', ')}.`;
+  return { error: { code: 'TROUPE_PROTOCOL_NO_QUORUM', kind: 'outcome-unknown', message, data: { handler, members } } };
+}
+
+/** Returns undefined for a reply that does not count. */
+function groupOf(value: unknown, from: NodeId, { where, same }: WaitTests): string | undefined {
+  const verdict = where === undefined || where(value, from);
+  // A promise is truthy, so an asynchronous check of a signature would accept every reply.
+  mustBe(!(verdict instanceof Promise), "'where' to be synchronous", 'a promise');
+  return verdict ? fingerprint(same?.(value, from)) : undefined;
+}
