@@ -12,7 +12,7 @@ it.each([
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
   ['docs/guides/raft.md', 'main.ts', ['hello, world', '30', '2', 'put services/api', 'delete services/api']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
-  ['docs/guides/writing-a-protocol.md', 'stacked.ts', ['5']],
+  ['docs/guides/writing-a-core.md', 'stacked.ts', ['5']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
 });
@@ -70,12 +70,9 @@ it('the protocols of the guide pass their simulation, and keep their data', { ta
   const run = programsOf('docs/guides/writing-a-protocol.md');
   run([TROUPE, 'sim', './simulation.ts', '--workers', '1', '--seeds', '20']);
   run([TROUPE, 'bench', './simulation.ts', '--seconds', '0.5']);
-  expect(['replicated.ts', 'replicated.ts', 'stacked.ts', 'stacked.ts'].flatMap((file) => run([file]))).toEqual([
-    '5',
-    '10',
-    '5',
-    '10',
-  ]);
+  expect([...run(['replicated.ts']), ...run(['replicated.ts'])]).toEqual(['5', '10']);
+  const runCore = programsOf('docs/guides/writing-a-core.md');
+  expect([...runCore(['stacked.ts']), ...runCore(['stacked.ts'])]).toEqual(['5', '10']);
 });
 
 it('the benchmark of the guide passes its check', { tags: 'full' }, () => {

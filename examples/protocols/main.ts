@@ -1,5 +1,5 @@
 /**
- * Runs seven protocols on three threads. Each has a simulation with a planted mistake:
+ * Runs eleven protocols on three threads. The `.sim.ts` files simulate them, with planted mistakes:
  *
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000 --bug no-write-back
@@ -8,10 +8,14 @@ import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
 import { createSystem } from 'troupe';
 import { Abd } from './abd.ts';
+import { Bracha } from './bracha.ts';
 import { Chain } from './chain.ts';
 import { Gossip } from './gossip.ts';
 import { RaftLog } from './log.ts';
 import { Paxos } from './paxos.ts';
+import { PrimaryBackup } from './primary-backup.ts';
+import { Numbers } from './ricart-agrawala.ts';
+import { Sessions } from './sessions.ts';
 import { Shards } from './shards.ts';
 import { TwoPhase } from './two-phase.ts';
 
@@ -56,3 +60,23 @@ await using bank = await TwoPhase.start(system, options);
 await assert.rejects(bank.ask.transfer(-101), /Insufficient funds/);
 assert.deepEqual(await bank.ask.transfer(30), { east: 70, west: 130 });
 console.log('Two-phase commit: one transfer has aborted, and one has committed');
+
+await using broadcast = await Bracha.start(system, options);
+await broadcast.ask.add(7, { member: 'n2' });
+assert.deepEqual(await broadcast.ask.read(undefined, { member: 'n2' }), [7]);
+console.log('Bracha: n2 has delivered its broadcast');
+
+await using numbers = await Numbers.start(system, options);
+const issued = await Promise.all(nodes.map((member) => numbers.ask.generate(undefined, { member })));
+assert.deepEqual(issued.toSorted(), [1, 2, 3]);
+console.log('Ricart-Agrawala: three members have held the lock in turn');
+
+await using replicas = await PrimaryBackup.start(system, options);
+await replicas.ask.write('amber', { member: 'n2' });
+assert.equal(await replicas.ask.read(undefined, { member: 'n3' }), 'amber');
+console.log('Primary and backups: n3 reads what n2 wrote');
+
+await using sessions = await Sessions.start(system, options);
+await sessions.ask.put({ key: 'ada', value: 'signed in' }, { member: 'n1' });
+assert.equal(await sessions.ask.get('ada', { member: 'n3' }), 'signed in');
+console.log('Sessions: the DHT has stored a key, and the members trust', await sessions.ask.leader());
