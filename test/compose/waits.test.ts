@@ -1,7 +1,7 @@
 import { Refusal } from 'troupe';
-import { type ProtocolContext, protocol } from 'troupe/compose';
+import { type GeneratorContext, protocol } from 'troupe/compose';
 import { checkCore } from 'troupe/protocol/testing';
-import { explore } from 'troupe/sim';
+import { coreRunnable, explore, RandomChooser } from 'troupe/sim';
 import { withSnapshots } from 'troupe/snapshot';
 import { COUNTER, simulation, UNIQUE_IDS } from 'troupe/workloads';
 import { describe, expect, expectTypeOf, it } from 'vitest';
@@ -44,7 +44,7 @@ const base = protocol({
 });
 
 type Handlers = typeof base.definition.reads & typeof base.definition.writes;
-type Context = ProtocolContext<Handlers, ReturnType<typeof base.definition.init>>;
+type Context = GeneratorContext<Handlers, ReturnType<typeof base.definition.init>>;
 type Run = (context: Context) => Generator<unknown, unknown, unknown>;
 
 const running = (run: Run) => protocol({ ...base.definition, on: { ...base.definition.on, run } });
@@ -293,6 +293,18 @@ it('a verdict names the generators that wait for ever, and a start that fails', 
   expect(await verdict(protocol({ ...live, start: ({ until }) => until(() => false) }))).toContain('start at n1 waits');
   const hasty = protocol({ ...live, start: ({ until }) => until(() => false, { timeout: 1 }) });
   expect(await verdict(hasty)).toContain("start: 'until' timed out after 1 ticks.");
+});
+
+it('a passing run names a generator in upon that no client waits for', async () => {
+  function* read({ send, self, local }: Context) {
+    send(self).reached(1e9);
+    return yield* local.total();
+  }
+  const core = protocol({ ...base.definition, on: { ...base.definition.on, read } });
+  const { run } = coreRunnable(simulation(core, { ...COUNTER, check: () => true }) as never);
+  const { violation, reached } = await run(new RandomChooser(0));
+  expect(violation).toBeUndefined();
+  expect(reached.join()).toContain('at the end, upon reached at n2 waits until ({ total }) => total >= least');
 });
 
 describe('in a copy of the state', () => {

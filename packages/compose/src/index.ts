@@ -1,6 +1,7 @@
 export type {
   CallContext,
   CoreCalls,
+  GeneratorContext,
   Group,
   HandledCall,
   MemberCallOptions,

@@ -27,6 +27,7 @@ const SIMULATION: Readonly<Record<keyof Simulation<CoreShape>, true>> = {
   always: true,
   finally: true,
   sometimes: true,
+  remarks: true,
   eventually: true,
   safetyTicks: true,
   livenessTicks: true,

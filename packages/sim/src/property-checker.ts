@@ -11,6 +11,7 @@ interface CheckedProperties<V> {
   readonly finally?: PropertiesOf<V>;
   readonly sometimes?: PropertiesOf<V>;
   readonly eventually?: PropertiesOf<V>;
+  readonly remarks?: (view: V) => readonly string[];
 }
 
 type Named<V> = readonly (readonly [name: string, property: PropertyOf<V>])[];
@@ -26,6 +27,7 @@ export class PropertyChecker<V> {
   #shown: string | undefined;
   readonly #always: Named<V>;
   readonly #finally: Named<V>;
+  readonly #remarks: CheckedProperties<V>['remarks'];
   #sometimes: Named<V>;
   #eventually: Named<V>;
 
@@ -35,6 +37,7 @@ export class PropertyChecker<V> {
     this.#print = print;
     this.#always = Object.entries(properties.always ?? {});
     this.#finally = Object.entries(properties.finally ?? {});
+    this.#remarks = properties.remarks;
     this.#sometimes = Object.entries(properties.sometimes ?? {});
     this.#eventually = Object.entries(properties.eventually ?? {});
   }
@@ -76,6 +79,7 @@ export class PropertyChecker<V> {
   close(): void {
     this.#show();
     for (const [name, property] of this.#finally) this.#demand('finally', name, property);
+    this.reached.push(...(this.#remarks?.(this.#view) ?? []));
   }
 
   get hasFinally(): boolean {

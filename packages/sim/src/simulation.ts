@@ -5,7 +5,7 @@
 import type { Core, CoreShape, NodeId, RequestId, Ticks } from '@troupe/protocol';
 import type { SomeFaults } from './swarm.ts';
 import type { SystemModel } from './system-model.ts';
-import type { Observer, Properties } from './view.ts';
+import type { Observer, Properties, View } from './view.ts';
 import type { Adversary } from './world/byzantine.ts';
 
 /** Returns an integer from 0 to `n - 1`. Within one run, the same label always gives the same value. */
@@ -57,6 +57,8 @@ export interface Simulation<S extends CoreShape, O = undefined> {
   readonly finally?: Properties<S, O>;
   /** Conditions that at least one seed must reach. They show that the simulation exercises the intended behavior. */
   readonly sometimes?: Properties<S, O>;
+  /** @internal Describes the end of a passing run. The result counts each line with the `sometimes` conditions. */
+  readonly remarks?: (view: View<S, O>) => readonly string[];
   /** Liveness properties. Each must hold at least once within `livenessTicks` after faults stop. */
   readonly eventually?: Properties<S, O>;
   /**

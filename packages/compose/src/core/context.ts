@@ -1,7 +1,7 @@
 /** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import { type BranchRunner, join } from './branches.ts';
-import type { MemberCallOptions, ProtocolContext, QuorumCallOptions, Waiting } from './definition.ts';
+import type { GeneratorContext, MemberCallOptions, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { copy, errorOf, type HandlerReply } from './outcome.ts';
@@ -23,7 +23,7 @@ export interface Runner extends BranchRunner {
   perform<T>(input: readonly unknown[], effect: () => T): T;
 }
 
-type Api = ProtocolContext<AnyTable>;
+type Api = GeneratorContext<AnyTable>;
 
 export class Context implements Api {
   readonly #runner: Runner;

@@ -89,8 +89,8 @@ export type PartCalls<Uses> = {
     : CoreCalls<ShapeOf<Uses[K]>>;
 };
 
-/** The first argument of a protocol's generators. A call is retransmitted until it ends, and writes at most once at each member. */
-export interface ProtocolContext<Handlers, State = unknown> extends Group {
+/** The part of a `GeneratorContext` that calls members. A call is retransmitted until it ends, and writes at most once at each member. */
+export interface ProtocolContext<Handlers> extends Group {
   /** The members other than this one. */
   readonly others: readonly NodeId[];
   /** Identifies this run of the generator, across members and restarts. */
@@ -107,6 +107,16 @@ export interface ProtocolContext<Handlers, State = unknown> extends Group {
   readonly quorum: (size: number, members?: readonly string[]) => QuorumCalls<Handlers>;
   /** Sends a call once, without waiting, so it can be lost. It needs no `yield*`. */
   readonly tell: (members: string | readonly string[]) => OneWayCalls<Handlers>;
+  /** Waits for a number of ticks. In a service, a tick is a millisecond. */
+  readonly sleep: (ticks: number) => Waiting<void>;
+  /** Returns a random integer from 0 to `n - 1`. */
+  readonly random: (n: number) => number;
+  /** Returns this member's time in ticks. It is not comparable across members or restarts. */
+  readonly now: () => number;
+}
+
+/** The first argument of a protocol's generators. */
+export interface GeneratorContext<Handlers, State = unknown> extends ProtocolContext<Handlers> {
   /**
    * Sends a call without waiting, and retransmits it until each member has answered or this member crashes. It needs no
    * `yield*`, and continues after the generator has ended.
@@ -128,20 +138,34 @@ export interface ProtocolContext<Handlers, State = unknown> extends Group {
   readonly race: <const Branches extends readonly Waiting<unknown>[]>(
     branches: Branches,
   ) => Waiting<ResultOf<() => Branches[number]>>;
-  /** Waits for a number of ticks. In a service, a tick is a millisecond. */
-  readonly sleep: (ticks: number) => Waiting<void>;
-  /** Returns a random integer from 0 to `n - 1`. */
-  readonly random: (n: number) => number;
-  /** Returns this member's time in ticks. It is not comparable across members or restarts. */
-  readonly now: () => number;
+}
+
+/** @internal Unit tests pass a hand-built `ProtocolContext` to a definition's generators, so they require no more. */
+export type Testable<On> = {
+  [K in keyof On]: On[K] extends (context: infer Context, ...rest: infer Rest) => infer Result
+    ? keyof GeneratorContext<None> extends keyof Context
+      ? (context: Omit<Context, 'send' | 'until' | 'parallel' | 'race'> & Partial<Context>, ...rest: Rest) => Result
+      : On[K]
+    : On[K];
+};
+
+/** @internal The exact types of the `definition` that `protocol` returns. */
+export interface Tables<Uses, Reads, Writes, On> {
+  uses: Uses;
+  reads: Reads;
+  writes: Writes;
+  // biome-ignore lint/suspicious/noExplicitAny: a variant that spreads this definition has another context.
+  start?: (context: any) => Waiting<unknown> | undefined;
+  on: Testable<On>;
+  timers?: Record<string, ProtocolTimer<Reads & Writes, Uses>>;
 }
 
 /** A generator that every member runs periodically. */
-export interface ProtocolTimer<Handlers, Uses = None, State = unknown> {
+export interface ProtocolTimer<Handlers, Uses = None, Context = ProtocolContext<Handlers>> {
   /** The ticks before the first run, and between the end of a run and the next one. */
   readonly every: number;
   /** If it throws anything but a timeout or a `Refusal`, that is logged, and health is degraded until a run succeeds. */
-  readonly run: (context: ProtocolContext<Handlers, State> & PartCalls<Uses>) => Waiting<unknown>;
+  readonly run: (context: Context & PartCalls<Uses>) => Waiting<unknown>;
 }
 
 /** @internal The payload of the handler, or the indication of the part, that has this name. */
@@ -187,27 +211,30 @@ export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon 
    */
   readonly upon?: {
     readonly [Name in Upon]: (
-      context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+      context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
       payload: NoInfer<InputOf<Name, Reads & Writes, Uses>>,
       call: NoInfer<Name extends keyof (Reads & Writes) ? HandledCall<AnswerOf<Name, Reads & Writes>> : undefined>,
     ) => NoInfer<MaybeWaiting<AnswerOf<Name, Reads & Writes>>>;
   };
   /** Runs at each start of a member, including the first. Other generators begin when it first waits. */
   readonly start?: (
-    context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+    context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
   ) => MaybeWaiting<unknown>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
   readonly on: On &
     Record<
       string,
       (
-        context: ProtocolContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+        context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
         // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
         payload: any,
       ) => Waiting<unknown>
     >;
   /** Periodic work, by name. */
-  readonly timers?: Record<string, ProtocolTimer<Reads & Writes, NoInfer<Uses>, NoInfer<State>>>;
+  readonly timers?: Record<
+    string,
+    ProtocolTimer<Reads & Writes, NoInfer<Uses>, GeneratorContext<Reads & Writes, NoInfer<State>>>
+  >;
   /**
    * Returns the state of a member that has lost its store, from the states of all others. It must keep every promise
    * that the member may have made. Without it, `storage.join` is rejected. A protocol without `init` needs none.

@@ -15,7 +15,7 @@ import {
   startTask,
 } from './caller.ts';
 import { checksumOf } from './checksums.ts';
-import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Waiting } from './definition.ts';
+import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Tables, Testable } from './definition.ts';
 import {
   checkFields,
   checkHandlers,
@@ -51,10 +51,6 @@ const TURNS_MAX = 64;
 /** @internal */
 type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, 'init'> &
   Partial<Pick<Definition, 'init'>>;
-
-/** @internal It keeps a definition without `start` from restricting the variants that spread it. */
-// biome-ignore lint/suspicious/noExplicitAny: the variant has another context.
-type AnyStart = (context: any) => Waiting<unknown> | undefined;
 
 const noState = (): object => ({});
 
@@ -94,11 +90,8 @@ export function protocol<
   Upon extends string = never,
 >(
   given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>>,
-): Core<Protocol<State, On, PartOptions<Uses>>> &
-  Defined<
-    ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>,
-    { uses: Uses; reads: Reads; writes: Writes; start?: AnyStart; on: On }
-  > {
+): Core<Protocol<State, Testable<On>, PartOptions<Uses>>> &
+  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>, Tables<Uses, Reads, Writes, On>> {
   const isStateless = isObject(given) && (given.init ?? given.reads ?? given.writes) === undefined;
   const definition = (isStateless ? { ...given, init: noState } : given) as ProtocolDefinition<
     State,

@@ -134,6 +134,14 @@ export function simulation<S extends HandlerShape>(
       'a call succeeds': ({ observed }) => observed.events.some(({ type }) => type === 'ok'),
       ...Object.fromEntries(mayWait ? [] : handlers.slice(0, -1).map(answersAfterFaults)),
     },
+    // A deferred answer can be correct, as in a lock that is held, so this is no violation.
+    ...(nested.some(({ program }) => program?.upon) && {
+      remarks: ({ nodes }) =>
+        describeWaits(nested, nodes, ({ cause, startedAt }) => cause !== undefined && startedAt < schedule.probeAt)
+          .split('\n')
+          .slice(1)
+          .map((line) => `at the end, ${line}`),
+    }),
     exploration: {
       nodes: 2,
       timeouts: elections,
