@@ -89,6 +89,24 @@ it('starts alone after a full stop, and rejects a renamed process', () =>
     expect(await world.call('a', (store) => Promise.all([store.get('key', ALL), store.get('!key')]))).toEqual([1, 2]);
   }));
 
+it.each([
+  ['in memory', 'memory'],
+  ['on disk', { directory: 'data' }],
+])('logs no advice about Raft members when a process %s returns empty, or the list grows', async (_, storage) => {
+  const all = replicas(processes, ({ name }: { name: string }) => open(name, processes, { storage }));
+  const { logs } = await simulateProcesses({ processes: all, safetyTicks: 120_000, seed: 1 }, async (world) => {
+    await allUp(world);
+    await world.call('a', (store) => store.put('key', 1, { w: 3 }));
+    await world.stop('c');
+    world.disk('c').wipe();
+    await world.start('c');
+    await world.sleep(3_000);
+    expect(await world.call('c', (store) => store.rebalanced().then(() => store.get('key', ALL)))).toBe(1);
+    if (storage !== 'memory') await world.upgrade('b', () => open('b', [...processes, 'd']));
+  });
+  expect(logs.filter(({ text = '' }) => /storage\.join|handle\.(add|replace)Member/.test(text))).toEqual([]);
+});
+
 it('removes a surplus voter', () => {
   const alone = ({ name }: { name: string }) => open(name, ['a']);
   return simulateProcesses({ processes: replicas(['a', 'b'], alone), seed: 1 }, async (world) => {

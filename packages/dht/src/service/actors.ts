@@ -88,6 +88,7 @@ export const DhtControl: RaftDefinition<ControlCommand, ControlQuery, ControlRes
     raft: { quiesceTicks: ticks(1_000) },
   }),
   dropsIdleSession: true,
+  managesMembers: true,
 };
 
 /** Describes the store to clients that attach. It runs on the main node of each process that has started the store. */
