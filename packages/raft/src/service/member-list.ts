@@ -28,11 +28,13 @@ export function warnIfOutdated({ host, name }: Lifetime, statuses: readonly Raft
 /** Across processes, logs how the list and this process's member, if it has started one, differ from the group. */
 export async function warnOfOwnMember(
   lifetime: Lifetime,
+  machine: { readonly managesMembers?: boolean },
   roster: Roster,
   own: RaftStatus | undefined,
   listed: readonly NodeId[],
   former: readonly NodeId[] | undefined,
 ): Promise<void> {
+  if (machine.managesMembers === true) return;
   if (own === undefined) return void warnIfNoMemberRuns(lifetime, roster).catch(() => {});
   warnIfRemoved(lifetime, own, roster.record);
   await warnOfUnknownNames(lifetime, roster.members, listed, own, former);

@@ -107,8 +107,8 @@ export async function start<Command, Query, Result, Answer>(
     for (const own of statuses) if (!(refills && launcher.isOutdated(own.self))) launcher.record.mustMatch(own.self);
     for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
-    if (placement.isClustered && machine.managesMembers === true) return handle;
-    if (placement.isClustered) await warnOfOwnMember(lifetime, handle.roster, statuses[0], listed.members, former);
+    if (placement.isClustered)
+      await warnOfOwnMember(lifetime, machine, handle.roster, statuses[0], listed.members, former);
     else if (joining.size === 0) warnIfOutdated(lifetime, statuses);
     return handle;
   });
