@@ -7,32 +7,36 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
 const ROOT = join(import.meta.dirname, '../..');
-const INSTALLER = join(ROOT, 'scripts/pack/install-runtime.ts');
-/**
- * Inside the workspace, so that other dependencies resolve. The path is fixed because Node's compile cache is keyed by
- * path.
- */
-const PROJECT = join(ROOT, 'dist', 'installed');
+const INSTALLER = 'scripts/pack/install-runtime.ts';
 
-/** A data URL, because a TypeScript file would make every thread load the type stripper. */
-const PRELOAD = `data:text/javascript,${encodeURIComponent(`
-  import { registerHooks } from 'node:module';
-  const parentURL = ${JSON.stringify(`${pathToFileURL(PROJECT)}/`)};
-  registerHooks({
-    resolve: (name, context, next) => next(name, name.startsWith('@troupe/') ? { ...context, parentURL } : context),
-  });
-`)}`;
-
-let isInstalled = false;
+const preloads = new Map<string, string>();
 
 /** A `Subject.preload`. The first call builds the runtime from the current sources. */
-export function installedRuntime(): string {
-  if (!isInstalled) execFileSync(process.execPath, [INSTALLER, PROJECT]);
-  isInstalled = true;
-  return PRELOAD;
+export const installedRuntime = (): string => runtimeOf(ROOT);
+
+/** Returns a preload that takes Troupe from the workspace at `root`. The first call builds its runtime. */
+export function runtimeOf(root: string): string {
+  const preload = preloads.get(root) ?? install(root);
+  preloads.set(root, preload);
+  return preload;
 }
 
 /** Builds the main entry point of the self-contained `troupe` package, and installs it in a project's folder. */
 export function installStandalone(project: string): void {
-  execFileSync(process.execPath, [INSTALLER, '--standalone', project]);
+  execFileSync(process.execPath, [join(ROOT, INSTALLER), '--standalone', project]);
+}
+
+function install(root: string): string {
+  // Inside the workspace, so that other dependencies resolve. The path is fixed because Node's compile cache is keyed
+  // by path.
+  const project = join(root, 'dist', 'installed');
+  execFileSync(process.execPath, [join(root, INSTALLER), project]);
+  // A data URL, because a TypeScript file would make every thread load the type stripper.
+  return `data:text/javascript,${encodeURIComponent(`
+    import { registerHooks } from 'node:module';
+    const parentURL = ${JSON.stringify(`${pathToFileURL(project)}/`)};
+    registerHooks({
+      resolve: (name, context, next) => next(name, /^@?troupe(\\/|$)/.test(name) ? { ...context, parentURL } : context),
+    });
+  `)}`;
 }

@@ -1,8 +1,9 @@
 import type { Subject } from './subject.ts';
 
-/** The module of each subject. A variant such as `troupe:async` is in the module named before the colon. */
+/** The module of each subject. A variant such as `troupe:async` is in the module of `troupe`, unless a later entry names it. */
 const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readonly Subject[] }>>> = {
   troupe: () => import('./troupe.ts'),
+  'troupe:0.5.0': () => import('./troupe.release.ts'),
   nact: () => import('./nact.ts'),
   comedy: () => import('./comedy.ts'),
   xstate: () => import('./xstate.ts'),
@@ -65,7 +66,7 @@ export async function loadSubjects(): Promise<{
 
 /** Imports the module of one subject and no other, since a process measures one subject. */
 export async function loadSubject(name: string): Promise<Subject> {
-  const key = Object.keys(MODULES).find((candidate) => name === candidate || name.startsWith(`${candidate}:`));
+  const key = Object.keys(MODULES).findLast((candidate) => name === candidate || name.startsWith(`${candidate}:`));
   const subjects = key === undefined ? [] : (await MODULES[key]?.())?.subjects;
   const subject = subjects?.find((candidate) => candidate.name === name);
   if (subject === undefined) throw new Error(`Expected a known subject, got "${name}"`);

@@ -1,0 +1,47 @@
+/**
+ * An earlier release, taken from the Git history. It runs the same benchmark code as `troupe`, and is loaded in the same
+ * way. The modules that this file imports may therefore use only names that the release exports.
+ */
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { extract, hasCommit } from '@troupe/test/releases';
+import { runtimeOf } from './installed-runtime.ts';
+import type { Prepare, Subject } from './subject.ts';
+import { dht } from './troupe.dht.ts';
+
+const VERSION = '0.5.0';
+const COMMIT = 'e4ddd791';
+/** Inside this workspace, so that the release finds its third-party dependencies. */
+const ROOT = join(import.meta.dirname, '../../dist/releases', COMMIT);
+
+export const subjects: readonly Subject[] = [
+  {
+    name: `troupe:${VERSION}`,
+    kind: 'troupe',
+    note: `release ${VERSION}, with the same settings as troupe`,
+    unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
+    preload: () => runtimeOf(releaseRoot()),
+    suites: { dht: only(dht, 'put-64') },
+  },
+];
+
+/** Returns the release's workspace. The first run extracts it, and later runs reuse it. */
+function releaseRoot(): string {
+  const marker = join(ROOT, 'extracted');
+  if (existsSync(marker)) return ROOT;
+  rmSync(ROOT, { recursive: true, force: true });
+  using release = extract(COMMIT, 'package.json', 'tsconfig.json', 'packages', 'scripts');
+  cpSync(release.path, ROOT, { recursive: true });
+  mkdirSync(join(ROOT, 'node_modules/@troupe'), { recursive: true });
+  for (const manifest of globSync(join(ROOT, 'packages/*/package.json'))) {
+    const { name } = JSON.parse(readFileSync(manifest, 'utf8')) as { name: string };
+    symlinkSync(dirname(manifest), join(ROOT, 'node_modules', name), 'junction');
+  }
+  writeFileSync(marker, '');
+  return ROOT;
+}
+
+/** Selects workloads of the subject `troupe`. */
+function only(workloads: Readonly<Record<string, Prepare>>, ...names: string[]): Record<string, Prepare> {
+  return Object.fromEntries(Object.entries(workloads).filter(([name]) => names.includes(name)));
+}
