@@ -2,9 +2,11 @@ import { expect, it, vi } from 'vitest';
 import { programsOf, TROUPE } from './guides.fixture.ts';
 
 it.each([
-  ['README.md', 'protocols.ts', ['Ann 100 EUR', '{ count: 7 }']],
+  ['README.md', 'protocols.ts', ['Oslo', '{ count: 7 }']],
   ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
   ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
+  ['docs/guides/from-comlink-and-piscina.md', 'search.ts', ['The query is empty.', "[ 'tea' ]"]],
+  ['docs/guides/from-comlink-and-piscina.md', 'count.ts', ['[ 168, 1229, 9592 ]']],
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
   ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
   ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
@@ -44,9 +46,9 @@ it('the protocol in the README keeps its sum between runs', () => {
   expect([run(['replicated.ts']), run(['replicated.ts'])]).toEqual([['5'], ['10']]);
 });
 
-it('the entity in the README keeps its orders between runs', () => {
-  const run = programsOf('README.md');
-  expect([run(['durable.ts']), run(['durable.ts'])]).toEqual([['Order 1: tea'], ['Order 2: tea']]);
+it('the benchmark in the README passes its check', { tags: 'full' }, () => {
+  const lines = programsOf('README.md')([TROUPE, 'bench', './bench.ts', '--seconds', '0.1', '--json']);
+  expect(JSON.parse(lines.join(''))).toMatchObject({ ok: true, results: [{ benchmark: 'adds' }] });
 });
 
 it('the test in the tutorial passes', () => {
