@@ -257,7 +257,7 @@ export type ProcessProperties<O> = Readonly<Record<string, (view: ProcessView<O>
  *
  * @example
  * ```ts
- * const main = async () => (await createSystem({ nodes: 2 })).spawn(Counter, 0);
+ * const main = async () => (await createSystem({ defaults: '0.4', nodes: 2 })).spawn(Counter, 0);
  *
  * export default defineProcessSimulation({
  *   name: 'counting',
