@@ -24,26 +24,16 @@ const INCARNATION_STEP_MAX = 2 ** 20;
 /** A rebuilt member skips the numbers of at least 65,536 incarnations that wrote to no other member. */
 const REBUILD_MARGIN = 2 ** 36;
 
-/** What a service adds to the core of a member. */
-export interface MemberHost {
-  /** Set by the request `SAVE`. It becomes false if the state cannot be saved. */
-  isSaving?: boolean;
-  onWritten(): void;
-}
-
-/** By the state of a member. */
-export const memberHosts: WeakMap<object, MemberHost> = new WeakMap();
-
 export function initialStore(group: Group, data: unknown): Stored {
   return { format: FORMAT, ...group, ...guarded(data), sessions: new Map(), incarnation: 0, records: 0 };
 }
 
 export function beginIncarnation(step: Step): void {
-  const { state, out } = step;
+  const { program, state, out } = step;
   const { self, nodes, data, difference, unsaved } = state;
-  if (!memberHosts.has(state)) {
+  if (!program.hosts.has(state)) {
     if (difference !== undefined) reportDifference(out, self);
-    else if (typeof unsaved === 'number' && unsaved !== step.program.code) reportEdit(out, self);
+    else if (typeof unsaved === 'number' && unsaved !== program.code) reportEdit(out, self);
   }
   state.incarnation += 1 + (drawNonce(out) % INCARNATION_STEP_MAX);
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
@@ -107,8 +97,8 @@ function testConditions(step: Step, conditions: Set<number>, met: Answer[]): voi
 
 /** Replies with true if a restart has no writes to replay, with false if saving has failed, and otherwise with undefined. */
 export function onSave(step: Step, id: RequestId | null): void {
-  const { state, out } = step;
-  const host = memberHosts.get(state);
+  const { program, state, out } = step;
+  const host = program.hosts.get(state);
   if (host !== undefined) host.isSaving ??= true;
   if (!host?.isSaving) return out.reply(id, { value: false });
   if (state.unsaved !== undefined && state.writing === null) write(step);
@@ -116,11 +106,11 @@ export function onSave(step: Step, id: RequestId | null): void {
 }
 
 /** Starts to store the open writes. */
-export function write({ state, out, program: { code } }: Step, base: Stored | null = null): void {
+export function write({ state, out, program: { code, hosts } }: Step, base: Stored | null = null): void {
   const { open, incarnation, data, sessions, difference } = state;
   const record: LogRecord = { format: FORMAT, index: state.records++, incarnation, base, writes: open.writes, code };
   if (difference !== undefined) record.reported = difference.index;
-  const host = memberHosts.get(state);
+  const host = hosts.get(state);
   host?.onWritten();
   if (host?.isSaving) {
     try {

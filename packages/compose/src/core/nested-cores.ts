@@ -3,13 +3,13 @@ import type { AnyShape } from '@troupe/protocol';
 import { findProgram } from './protocol.ts';
 import { findTable } from './replicated.ts';
 import type { Program } from './state.ts';
-import type { Table } from './table/calls.ts';
+import type { HostedTable } from './table/table-layer.ts';
 
 type State = AnyShape['State'];
 
 /** It has either a table or a program. */
 export interface NestedCore {
-  readonly table?: Table;
+  readonly table?: HostedTable;
   readonly program?: Program;
   /** The names in `uses` that lead to it. */
   readonly path: readonly string[];

@@ -29,9 +29,6 @@ export const ABANDON = 'troupe/abandon';
 const RESERVED_NAMES: readonly string[] =
   'self nodes others id local majority all at quorum tell sleep random now'.split(' ');
 
-/** The states of the members that are about to stop. Their generators no longer call parts, which are being saved. */
-export const stoppingMembers: WeakSet<object> = new WeakSet();
-
 /** Validates the field `uses`, and sorts it by name. @throws TROUPE_DEFINITION_INVALID */
 export function checkParts(uses: Readonly<Record<string, Part>>): Record<string, Part> {
   mustBe(!Array.isArray(uses), "'uses' to be an object, such as { store }", 'an array');
@@ -69,11 +66,11 @@ export function callPart(step: Step, task: Task, id: number, { wait, branch }: R
   const timeout = Math.max(0, Math.min(wait.timeout, task.startedAt + task.timeout - now));
   const request = { handler: wait.handler, payload, timeout };
   if (branch !== undefined || step.deferred !== undefined) deferPartRequest(step, name, id, request);
-  else if (!stoppingMembers.has(state)) stepPart(step, name, { kind: 'request', now, id, request });
+  else if (!program.stopping.has(state)) stepPart(step, name, { kind: 'request', now, id, request });
 }
 
 export function deferPartRequest(step: Step, name: string, id: number | null, request: unknown): void {
-  if (stoppingMembers.has(step.state)) return;
+  if (step.program.stopping.has(step.state)) return;
   (step.deferred ??= []).push(() => stepPart(step, name, { kind: 'request', now: step.now, id, request }));
 }
 

@@ -115,7 +115,8 @@ export function protocol<
   }
   const code = checksumOf(`${Object.entries(writes)}`);
   const handlers = { ...reads, ...writes };
-  const program = { parts, writes, code, handlers, upon, start, on, timers } as unknown as Program;
+  const [hosts, stopping] = [new WeakMap(), new WeakSet()];
+  const program = { parts, writes, code, handlers, upon, start, on, timers, hosts, stopping } as unknown as Program;
   checkReactions(program);
   const core: OwnCore = {
     name,

@@ -12,9 +12,8 @@ import {
   type None,
   type RequestsOf,
 } from './handlers.ts';
-import type { Table } from './table/calls.ts';
 import type { TableContext } from './table/table-context.ts';
-import { layerOf, type TableLayer } from './table/table-layer.ts';
+import { type HostedTable, layerOf, type TableLayer } from './table/table-layer.ts';
 
 /** The argument of `replicated`. Its functions must be deterministic. Take time and randomness from a handler's third argument. */
 export interface ReplicatedDefinition<State, On, Reads> {
@@ -34,11 +33,11 @@ export type Replicated<State, Handlers, Lower extends CoreShape = DurableTotalOr
   Lower
 >;
 
-const tables = new WeakMap<object, Table>();
+const tables = new WeakMap<object, HostedTable>();
 
-export const findTable = (core: object): Table | undefined => tables.get(core);
+export const findTable = (core: object): HostedTable | undefined => tables.get(core);
 
-export function tableOf(core: { readonly name: string }): Table {
+export function tableOf(core: { readonly name: string }): HostedTable {
   const table = findTable(core);
   mustBe(table !== undefined, 'the result of replicated', core?.name ?? core);
   return table;
@@ -74,7 +73,8 @@ export function replicated<
   checkHandlers([on, reads], false);
   const lower = broadcast ?? durableTotalOrder();
   mustBe(typeof lower.fold === 'function', 'a durable broadcast, such as durableCausal()', lower.name ?? lower);
-  const table = { init, on, reads, code: checksumOf(`${init}${Object.entries(on)}`) } as Table;
+  const code = checksumOf(`${init}${Object.entries(on)}`);
+  const table = { init, on, reads, code, hosts: new WeakMap() } as HostedTable;
   const core = stack(needsNoCopies(layerOf(name, table)), lower as Core<DurableTotalOrder<unknown>>);
   tables.set(core, table);
   return Object.assign(core, { definition: { ...definition, reads } }) as never;

@@ -215,7 +215,14 @@ export interface Part extends Core<AnyShape> {
   };
 }
 
-/** A validated definition. */
+/** What a service adds to the core of a member. */
+interface MemberHost {
+  /** Set by the request `SAVE`. It becomes false if the state cannot be saved. */
+  isSaving?: boolean;
+  onWritten(): void;
+}
+
+/** A validated definition, and the members that a service runs with it. */
 export interface Program {
   readonly parts: Readonly<Record<string, Part>>;
   readonly writes: AnyTable;
@@ -228,6 +235,10 @@ export interface Program {
   readonly start: AnyTable[string] | undefined;
   /** By the name of a handler or of a part. */
   readonly upon: AnyTable | undefined;
+  /** A service registers each member's host here, because a member's state must be plain data. */
+  readonly hosts: WeakMap<MemberState, MemberHost>;
+  /** The members that are about to stop. Their generators no longer call parts, which are being saved. */
+  readonly stopping: WeakSet<MemberState>;
 }
 
 /** The context of one step. */

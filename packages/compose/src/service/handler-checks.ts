@@ -15,13 +15,12 @@ import {
 import { clientHost } from '@troupe/service-kit';
 import type { OpenStore, ServiceChecks } from '@troupe/service-kit/internal';
 import { atOnce, plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import { memberHosts } from '../core/callee.ts';
 import { type HandlerRequest, SAVE } from '../core/handlers.ts';
 import type { NestedCore } from '../core/nested-cores.ts';
 import type { HandlerReply } from '../core/outcome.ts';
-import { PART_REQUEST, stoppingMembers } from '../core/parts.ts';
+import { PART_REQUEST } from '../core/parts.ts';
 import type { MemberState } from '../core/state.ts';
-import { BARRIER, type TableLayer, tableHosts } from '../core/table/table-layer.ts';
+import { BARRIER, type TableLayer } from '../core/table/table-layer.ts';
 import { restoredTable, type StoredTable, storedForm, writesOf } from '../core/table/table-state.ts';
 import { digestOf } from './table-digest.ts';
 
@@ -41,12 +40,14 @@ export function handlerChecks(nested: readonly NestedCore[]): ServiceChecks | un
     companion(ctx, root, store) {
       const checks = new Map<string | undefined, Checks>();
       let attached: object;
+      let isStopping: boolean;
       const stop = (): void => {
         for (const each of checks.values()) each.stop();
       };
       const attach = (): void => {
         stop();
         attached = first.stateIn(root);
+        isStopping = false;
         for (const core of cores)
           checks.set(
             core.path.join('/'),
@@ -58,9 +59,12 @@ export function handlerChecks(nested: readonly NestedCore[]): ServiceChecks | un
         answer(request: (CheckRequest | { readonly kind: 'request' }) & { readonly part?: string }) {
           // Restoring a global snapshot replaces the states.
           if (first.stateIn(root) !== attached) attach();
-          if (request?.kind === 'stop-commands') for (const core of nested) stoppingMembers.add(core.stateIn(root));
+          if (request?.kind === 'stop-commands') {
+            isStopping = true;
+            for (const { program, stateIn } of nested) program?.stopping.add(stateIn(root));
+          }
           if (request?.kind !== 'request') return checks.get(request?.part)?.answer(request);
-          if (request.part === undefined && stoppingMembers.has(attached)) throw new Refusal('The group is stopping.');
+          if (request.part === undefined && isStopping) throw new Refusal('The group is stopping.');
           return undefined;
         },
         onApplied() {},
@@ -118,7 +122,7 @@ function checkTable(ctx: Context, { table, path }: NestedCore, state: TableState
   const startedAt = host.wall();
   let writes = writesOf(state);
   if (writes > 0) replay?.onRestored(writes);
-  tableHosts.set(state, {
+  table?.hosts.set(state, {
     wall: () => Math.floor(host.wall()),
     isUpgraded: () => clusterSupports(ctx, '0.5'),
     holds(time) {
@@ -179,7 +183,7 @@ function checkMember(ctx: Context, { program, path }: NestedCore, state: MemberS
   replay.onReplayed(state.difference?.index);
   const samples = new StateSamples(ctx, () => sampleOf('', state.data), ['state', ...path].join('/'));
   const host = clientHost(ctx);
-  memberHosts.set(state, {
+  program?.hosts.set(state, {
     onWritten() {
       samples.onChanged();
       samples.holds(host.now());

@@ -38,7 +38,7 @@ import { tableContext } from './table-context.ts';
 import { CODEC_FORMAT, restoredTable, type StoredTable, storedForm, type TableState } from './table-state.ts';
 
 /** What a service adds to the core of a member. Without it, `time` is in ticks and only an edit is reported. */
-export interface TableHost {
+interface TableHost {
   wall(): number;
   /** Whether all members read `CODEC_FORMAT`. */
   isUpgraded(): boolean;
@@ -51,11 +51,15 @@ export interface TableHost {
   onAccepted(): void;
 }
 
+/** A table, and the members that a service runs with it on a broadcast. */
+export interface HostedTable extends Table {
+  /** A service registers each member's host here, because a member's state must be plain data. */
+  readonly hosts: WeakMap<State, TableHost>;
+}
+
 /** The handler of a request that is ordered like a read, and runs nothing. */
 export const BARRIER = 'troupe/barrier';
 
-/** By the state of a layer. */
-export const tableHosts: WeakMap<object, TableHost> = new WeakMap();
 /** The checkpoint or restore in progress. A copy of a layer's state begins it again. */
 const inProgress = new WeakMap<object, Work>();
 
@@ -99,9 +103,11 @@ export type TableLayer<State = unknown, Request = HandlerRequest> = Shape<{
 type State = TableLayer['State'];
 type Out = Effects<TableLayer>;
 type Checkpoint = StoredTable & { readonly replies: Replies };
+/** A checkpoint, or why it has failed. */
+type Outcome = Checkpoint | string;
 type Work = Generator<void, unknown, void>;
 
-export function layerOf(name: string, table: Table): Core<TableLayer> {
+export function layerOf(name: string, table: HostedTable): Core<TableLayer> {
   return {
     name,
     init: ({ self }) => ({
@@ -116,7 +122,7 @@ export function layerOf(name: string, table: Table): Core<TableLayer> {
     step(state, event, out) {
       const tasks = (state.tasks ??= []);
       const isWaiting = tasks.length > 0 && event.kind !== 'timeout';
-      if (event.kind === 'start' && (event.restarted || tableHosts.has(state))) state.nonce = drawNonce(out);
+      if (event.kind === 'start' && (event.restarted || table.hosts.has(state))) state.nonce = drawNonce(out);
       if (event.kind === 'request') onRequest(table, state, event, out);
       if (event.kind === 'replied') tasks.push({ kind: 'replied', token: event.token, reply: event.reply });
       if (event.kind === 'indication') tasks.push(event.indication);
@@ -125,7 +131,7 @@ export function layerOf(name: string, table: Table): Core<TableLayer> {
   };
 }
 
-function runTasks(table: Table, state: State, tasks: Task[], out: Out): void {
+function runTasks(table: HostedTable, state: State, tasks: Task[], out: Out): void {
   let done = 0;
   for (let task = tasks[0]; task !== undefined && runTask(table, state, task, out); task = tasks[done])
     if (task.kind === 'deliver' && task.isCheckpointDue) tasks[done] = { kind: 'checkpoint' };
@@ -135,20 +141,20 @@ function runTasks(table: Table, state: State, tasks: Task[], out: Out): void {
 }
 
 /** Returns false if the task needs another step. */
-function runTask(table: Table, state: State, task: Task, out: Out): boolean {
+function runTask(table: HostedTable, state: State, task: Task, out: Out): boolean {
   if (task.kind === 'deliver') return deliver(table, state, task, out);
   if (task.kind === 'replied') onReplied(table, state, task.token, task.reply, out);
   if (task.kind !== 'checkpoint' && task.kind !== 'restore') return true;
-  const work = inProgress.get(state) ?? (task.kind === 'restore' ? restore(state, task) : checkpoint(state));
+  const work = inProgress.get(state) ?? (task.kind === 'restore' ? restore(table, state, task) : checkpoint(state));
   const { done, value } = work.next();
   if (done) inProgress.delete(state);
   else inProgress.set(state, work);
-  if (done && task.kind === 'checkpoint') storeCheckpoint(state, value as Checkpoint | string, task.token, out);
+  if (done && task.kind === 'checkpoint') storeCheckpoint(table, state, value as Outcome, task.token, out);
   return done === true;
 }
 
 function onRequest(
-  { on, reads, code }: Table,
+  { on, reads, code, hosts }: HostedTable,
   state: State,
   { id, request, now }: RequestEvent<HandlerRequest>,
   out: Out,
@@ -160,7 +166,7 @@ function onRequest(
     state.pending.set(state.next, { id, read: request });
     return void state.tasks?.push({ kind: 'checkpoint', token: state.next++ });
   }
-  const host = tableHosts.get(state);
+  const host = hosts.get(state);
   const isUpgraded = host?.isUpgraded();
   let call: HandlerRequest;
   try {
@@ -178,11 +184,16 @@ function onRequest(
   out.request({ kind: 'broadcast', message }, sequence);
 }
 
-function deliver(table: Table, state: State, { from, message, index }: DurableDelivery<unknown>, out: Out): boolean {
+function deliver(
+  table: HostedTable,
+  state: State,
+  { from, message, index }: DurableDelivery<unknown>,
+  out: Out,
+): boolean {
   if (message !== null) {
     const [sequence, oldest, handler, payload, stamp] = message as NonNullable<Command>;
     const { time = 0, seed = `${from} ${sequence}`, format = FORMAT, code = table.code } = stamp ?? {};
-    const host = tableHosts.get(state);
+    const host = table.hosts.get(state);
     if (host?.holds(time)) return false;
     if (code !== table.code && !state.isEdited) {
       state.isEdited = true;
@@ -204,14 +215,13 @@ function deliver(table: Table, state: State, { from, message, index }: DurableDe
   return true;
 }
 
-function* restore(state: State, task: Extract<Task, { kind: 'restore' }>): Generator<void, void, void> {
+function* restore(table: HostedTable, state: State, task: Extract<Task, { kind: 'restore' }>): Work {
   const stored = task.state as Checkpoint;
   Object.assign(state, yield* restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
-  tableHosts.get(state)?.onRestored(stored);
+  table.hosts.get(state)?.onRestored(stored);
 }
 
-/** Returns the checkpoint, or why it has failed. */
-function* checkpoint(state: State): Work {
+function* checkpoint(state: State): Generator<void, Outcome, void> {
   try {
     return { ...(yield* storedForm(state)), replies: copyValue(state.replies) };
   } catch (error) {
@@ -219,23 +229,23 @@ function* checkpoint(state: State): Work {
   }
 }
 
-function storeCheckpoint(state: State, result: Checkpoint | string, token: number | undefined, out: Out): void {
+function storeCheckpoint(table: HostedTable, state: State, result: Outcome, token: number | undefined, out: Out): void {
   const hasFailed = typeof result === 'string';
   if (hasFailed || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', hasFailed ? result : '');
   state.hasFailedCheckpoint = hasFailed;
   if (!hasFailed) {
-    tableHosts.get(state)?.onCheckpoint(result);
+    table.hosts.get(state)?.onCheckpoint(result);
     out.request({ kind: 'checkpoint', index: state.index ?? 0, state: result, flush: token !== undefined }, token);
   } else if (token !== undefined)
     state.tasks?.push({ kind: 'replied', token, reply: { kind: 'rejected', reason: 'invalid', detail: result } });
 }
 
-function onReplied(table: Table, state: State, sequence: number, reply: DurableBroadcastReply, out: Out): void {
+function onReplied(table: HostedTable, state: State, sequence: number, reply: DurableBroadcastReply, out: Out): void {
   const { pending, replies, self } = state;
   const { id, read: call } = assertDefined(pending.get(sequence), 'a reply to a pending broadcast');
   pending.delete(sequence);
   while (state.oldest < state.next && !pending.has(state.oldest)) state.oldest++;
-  if (reply.kind === 'accepted' && call?.handler !== SAVE) tableHosts.get(state)?.onAccepted();
+  if (reply.kind === 'accepted' && call?.handler !== SAVE) table.hosts.get(state)?.onAccepted();
   if (reply.kind === 'rejected') {
     const code = reply.reason === 'log-full' ? 'TROUPE_SERVICE_OVERLOADED' : 'TROUPE_VALUE_REFUSED';
     out.reply(id, failed(new TroupeError(code, reply.detail), ''));
