@@ -54,7 +54,7 @@ type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, '
 
 const noState = (): object => ({});
 
-/** By `step`, which a core keeps when it is spread, unless it is wrapped. */
+/** Recognizes the results of `protocol` by their `step`, which a core keeps when it is spread, unless it is wrapped. */
 const programs = new WeakMap<object, Program>();
 
 export const findProgram = (core: { readonly step?: object }): Program | undefined =>

@@ -62,9 +62,6 @@ const PROTOCOLS = {
   pbft: { define: pbft.definePbft, start: pbft.start, attach: pbft.attach },
 };
 
-/** The services that need four members and keys. */
-export const byzantineServices: WeakSet<object> = new WeakSet();
-
 /**
  * Defines a service that runs the result of `replicated`. Call it at the top level of a module and export the result.
  * Its options and its handle are those of the chosen protocol, with `handle.ask`. Stores are created on first use.
@@ -107,7 +104,6 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
       return tableClient(clientHost(owner), table, handle);
     },
   };
-  composedServices.add(service);
-  if (replication === 'pbft') byzantineServices.add(service);
+  composedServices.set(service, { isByzantine: replication === 'pbft' });
   return service as never;
 }

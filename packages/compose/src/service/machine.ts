@@ -17,7 +17,7 @@ import {
 } from '../core/table/table-state.ts';
 import { digestOf } from './table-digest.ts';
 
-export type TableMachine = StateMachine<TableState, TableCall, TableCall, TableReply, TableReply>;
+type TableMachine = StateMachine<TableState, TableCall, TableCall, TableReply, TableReply>;
 
 export function machineOf(table: Table, version: string): TableMachine {
   const machine: TableMachine = {

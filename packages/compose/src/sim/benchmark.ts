@@ -4,7 +4,6 @@ import { generateKeys } from '@troupe/pbft/service';
 import { type ClientHost, type ClientOwner, clientHost } from '@troupe/service-kit';
 import { mustBe } from '../core/handlers.ts';
 import { composedServices } from '../service/define-protocol.ts';
-import { byzantineServices } from '../service/define-replicated.ts';
 import { handlersOf, type MeasuredCalls, type Workload } from './workload.ts';
 
 /** How long an eventually consistent protocol gets to converge, and how often it is checked. @units milliseconds */
@@ -32,7 +31,7 @@ export function benchmark(
 ): Benchmark {
   mustBe(typeof service?.start === 'function', 'the result of defineProtocol or defineReplicated', service);
   const [handler] = handlersOf(workload);
-  const isByzantine = byzantineServices.has(service);
+  const isByzantine = composedServices.get(service)?.isByzantine;
   return defineBenchmark<Subject>({
     operation: `a call of ${service.name}.${handler}`,
     ...(composedServices.has(service) && { defaults: '0.4' }),

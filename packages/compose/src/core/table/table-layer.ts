@@ -104,7 +104,7 @@ type State = TableLayer['State'];
 type Out = Effects<TableLayer>;
 type Checkpoint = StoredTable & { readonly replies: Replies };
 /** A checkpoint, or why it has failed. */
-type Outcome = Checkpoint | string;
+type Attempt = Checkpoint | string;
 type Work = Generator<void, unknown, void>;
 
 export function layerOf(name: string, table: HostedTable): Core<TableLayer> {
@@ -145,11 +145,13 @@ function runTask(table: HostedTable, state: State, task: Task, out: Out): boolea
   if (task.kind === 'deliver') return deliver(table, state, task, out);
   if (task.kind === 'replied') onReplied(table, state, task.token, task.reply, out);
   if (task.kind !== 'checkpoint' && task.kind !== 'restore') return true;
-  const work = inProgress.get(state) ?? (task.kind === 'restore' ? restore(table, state, task) : checkpoint(state));
+  const work =
+    inProgress.get(state) ??
+    (task.kind === 'restore' ? restore(table, state, task.state as Checkpoint, task.index) : checkpoint(state));
   const { done, value } = work.next();
   if (done) inProgress.delete(state);
   else inProgress.set(state, work);
-  if (done && task.kind === 'checkpoint') storeCheckpoint(table, state, value as Outcome, task.token, out);
+  if (done && task.kind === 'checkpoint') storeCheckpoint(table, state, value as Attempt, task.token, out);
   return done === true;
 }
 
@@ -184,12 +186,8 @@ function onRequest(
   out.request({ kind: 'broadcast', message }, sequence);
 }
 
-function deliver(
-  table: HostedTable,
-  state: State,
-  { from, message, index }: DurableDelivery<unknown>,
-  out: Out,
-): boolean {
+function deliver(table: HostedTable, state: State, delivery: DurableDelivery<unknown>, out: Out): boolean {
+  const { from, message, index } = delivery;
   if (message !== null) {
     const [sequence, oldest, handler, payload, stamp] = message as NonNullable<Command>;
     const { time = 0, seed = `${from} ${sequence}`, format = FORMAT, code = table.code } = stamp ?? {};
@@ -215,13 +213,12 @@ function deliver(
   return true;
 }
 
-function* restore(table: HostedTable, state: State, task: Extract<Task, { kind: 'restore' }>): Work {
-  const stored = task.state as Checkpoint;
-  Object.assign(state, yield* restoredTable(stored), { replies: copyValue(stored.replies), index: task.index });
+function* restore(table: HostedTable, state: State, stored: Checkpoint, index: number): Generator<void, void, void> {
+  Object.assign(state, yield* restoredTable(stored), { replies: copyValue(stored.replies), index });
   table.hosts.get(state)?.onRestored(stored);
 }
 
-function* checkpoint(state: State): Generator<void, Outcome, void> {
+function* checkpoint(state: State): Work {
   try {
     return { ...(yield* storedForm(state)), replies: copyValue(state.replies) };
   } catch (error) {
@@ -229,7 +226,7 @@ function* checkpoint(state: State): Generator<void, Outcome, void> {
   }
 }
 
-function storeCheckpoint(table: HostedTable, state: State, result: Outcome, token: number | undefined, out: Out): void {
+function storeCheckpoint(table: HostedTable, state: State, result: Attempt, token: number | undefined, out: Out): void {
   const hasFailed = typeof result === 'string';
   if (hasFailed || state.hasFailedCheckpoint) reportProblem(out, 'checkpoint', hasFailed ? result : '');
   state.hasFailedCheckpoint = hasFailed;

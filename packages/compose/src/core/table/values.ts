@@ -41,7 +41,7 @@ function* encodeParts(value: unknown, root: string, partBytes: number): Generato
 }
 
 /** The first bytes of a state's encoding. */
-export interface Prefix {
+interface Prefix {
   readonly bytes: Uint8Array;
   readonly isWhole: boolean;
 }
