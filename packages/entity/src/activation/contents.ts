@@ -14,8 +14,11 @@ import {
   encodeRecord,
   endOf,
   type Reminder,
+  RequestField,
   type Sequence,
+  StepField,
   type StepId,
+  stepOf,
 } from '../data/record.ts';
 import { encodeValue, tooLarge, VALUE_BYTES_MAX } from '../data/values.ts';
 import { convertState, mustReadVersion, outdatedItems } from '../definition/conversions.ts';
@@ -132,8 +135,8 @@ export class Contents {
     const { requests, inbox, activation } = this;
     const isRepeat = (handler: string, digest: () => number | undefined): boolean => {
       const request = requestId === undefined ? undefined : requests?.find(handler, requestId);
-      if (request === undefined || request[6]?.[1] !== origin?.step?.[1]) return false;
-      return request[5] === 'by-this-call' || request[4] === digest();
+      if (request === undefined || stepOf(request)?.[StepField.Run] !== origin?.step?.[StepField.Run]) return false;
+      return request[RequestField.Erased] === 'by-this-call' || request[RequestField.Digest] === digest();
     };
     if (kind !== null) return isRepeat(kind, () => digestOf(payload));
     const command = payload as Command | undefined;
@@ -224,11 +227,10 @@ export class Contents {
   requestKind(kind: string, { requestId, origin }: Work, digest: number | undefined): string {
     if (origin?.isCompensation !== true || requestId === undefined) return kind;
     const undoing = `${kind}\nundo`;
-    const step = this.requests?.find(kind, requestId);
+    const ofStep = this.requests?.find(kind, requestId);
     // The step's id is the older one, and may have been forgotten.
-    const isUndoing =
-      step === undefined ? this.requests?.find(undoing, requestId) !== undefined : (step[4] ?? digest) !== digest;
-    return isUndoing ? undoing : kind;
+    if (ofStep === undefined) return this.requests?.find(undoing, requestId) === undefined ? kind : undoing;
+    return (ofStep[RequestField.Digest] ?? digest) === digest ? kind : undoing;
   }
 
   /** Keeps the request ids, the marks, the outbox and the messages that have not been handled yet. */
@@ -246,8 +248,9 @@ export class Contents {
   replyTo(kind: string, requestId: string, digest: number | undefined, step?: StepId): Uint8Array | Error | undefined {
     const request = this.requests?.find(kind, requestId);
     if (request === undefined) return undefined;
-    const [, reply, , , earlier, erased, first] = request;
-    if (first !== undefined && first[0] === step?.[0] && first[1] !== step[1]) {
+    const { [RequestField.Reply]: reply, [RequestField.Digest]: earlier, [RequestField.Erased]: erased } = request;
+    const first = stepOf(request);
+    if (first && first[StepField.Entity] === step?.[StepField.Entity] && first[StepField.Run] !== step[StepField.Run]) {
       // An earlier run had the same id. If its step was undone, the reply describes an effect that no longer exists.
       if (this.requests?.wasCompensated(requestId, first)) return undefined;
       const text =

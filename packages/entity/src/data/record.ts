@@ -38,12 +38,15 @@ export type Request = readonly [
   erased?: 'by-this-call' | 'later' | undefined,
   step?: StepId,
 ];
+export const RequestField = { Id: 0, Reply: 1, Kind: 2, At: 3, Digest: 4, Erased: 5, Step: 6 } as const;
+export const stepOf = (request: Request): StepId | undefined => request[RequestField.Step];
 
 /**
  * The workflow step that made a call. `entity` is the `type/key` of its run, and `run` distinguishes runs with that key.
  * A job has the entity of its queue, its id and the name of its subscription.
  */
 export type StepId = readonly [entity: string, run: string, name: string, kind: 'step' | 'compensation' | 'job'];
+export const StepField = { Entity: 0, Run: 1, Name: 2, Kind: 3 } as const;
 
 /** Orders the messages of one shard: the epoch of its owner, and a counter of that owner. */
 export type Sequence = readonly [epoch: number, serial: number];

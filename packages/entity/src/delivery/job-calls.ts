@@ -2,7 +2,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { clusterSupports } from '@troupe/actors/internal';
-import { type Request as Row, type StepId, unescapeId } from '../data/record.ts';
+import { type Request as Row, StepField, type StepId, stepOf, unescapeId } from '../data/record.ts';
 import { splitId } from '../routing/placement.ts';
 import { type Request, routerFor } from '../routing/router.ts';
 
@@ -14,7 +14,7 @@ export interface RunningJob {
   readonly id: StepId;
 }
 
-export const isOfJob = (row: Row): boolean => row[6]?.[3] === 'job';
+export const isOfJob = (row: Row): boolean => stepOf(row)?.[StepField.Kind] === 'job';
 
 /** Names the job in a call whose request id cannot belong to other work. Release 0.5 cannot check a job. */
 export function identifyJob(kernel: BareKernel, job: RunningJob, requestId: string, request: Request): Request {
@@ -24,15 +24,15 @@ export function identifyJob(kernel: BareKernel, job: RunningJob, requestId: stri
 
 /** Resolves with the rows whose jobs can be delivered again, with one call for each subscription. Never rejects. */
 export async function findUnfinished(kernel: BareKernel, rows: readonly Row[]): Promise<Row[]> {
-  const idOf = (row: Row): number => Number(row[6]?.[1]);
+  const idOf = (row: Row): number => Number(stepOf(row)?.[StepField.Run]);
   const ask = async (group: readonly Row[]): Promise<readonly Row[]> => {
-    const [entity, , lane] = (group[0] as Row)[6] as StepId;
+    const [entity, , lane] = stepOf(group[0] as Row) as StepId;
     const queue = splitId(unescapeId(entity));
     const payload = { lane, ids: group.map(idOf) };
     const request = { ...queue, kind: 'unfinished', payload, requestId: undefined, timeout: CHECK_TIMEOUT };
     const unfinished = new Set((await routerFor(kernel, queue.type).call(request)).value as number[]);
     return group.filter((row) => unfinished.has(idOf(row)));
   };
-  const groups = Map.groupBy(rows, ({ 6: job }) => `${job?.[0]} ${job?.[2]}`);
+  const groups = Map.groupBy(rows, (row) => `${stepOf(row)?.[StepField.Entity]} ${stepOf(row)?.[StepField.Name]}`);
   return (await Promise.all(groups.values().map((group) => ask(group).catch(() => group)))).flat();
 }

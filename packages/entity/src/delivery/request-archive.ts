@@ -9,7 +9,7 @@
 import { hashKey } from '@troupe/hash-ring';
 import { threshold } from '@troupe/protocol/internal';
 import type { Attachments } from '../data/attachments.ts';
-import { type Extras, pack, type Request, unpack } from '../data/record.ts';
+import { type Extras, pack, type Request, RequestField, stepOf, unpack } from '../data/record.ts';
 
 /** How long a request id is kept, in milliseconds. */
 export const RETENTION = 600_000;
@@ -25,7 +25,7 @@ export const DISCARDED: Uint8Array = new Uint8Array(0);
 export const keyOf = (kind: string | undefined, id: string): string => `${kind?.length}:${kind}${id}`;
 
 /** Returns a request as it is kept after an erase. One without a digest cannot be told from a new call. */
-export function afterErase(row: Request, erased: Request[5] = 'later'): Request {
+export function afterErase(row: Request, erased: Request[typeof RequestField.Erased] = 'later'): Request {
   const [id, reply, kind, at, digest, , ...rest] = row;
   return digest === undefined ? row : [id, reply, kind, at, digest, erased, ...rest];
 }
@@ -201,7 +201,7 @@ export class RequestArchive {
       replyBytes,
       decoded: undefined,
       expiresAt,
-      hasSteps: requests.some((row) => row[6] !== undefined),
+      hasSteps: requests.some((row) => stepOf(row) !== undefined),
       isErased: false,
     };
     this.pages.unshift(page);
@@ -214,7 +214,8 @@ export class RequestArchive {
 function rowsOf(page: Page): ReadonlyMap<string, Request> {
   const known = page.decoded?.deref();
   if (known !== undefined) return known;
-  const rows = new Map((unpack(page.bytes) as Request[]).map((row) => [keyOf(row[2], row[0]), row]));
+  const requests = unpack(page.bytes) as Request[];
+  const rows = new Map(requests.map((row) => [keyOf(row[RequestField.Kind], row[RequestField.Id]), row]));
   page.decoded = new WeakRef(rows);
   return rows;
 }
@@ -226,17 +227,17 @@ function merge(rows: readonly Request[], sizes: readonly number[]): { rows: Requ
   let replyBytes = 0;
   for (let at = rows.length - 1; at >= 0; at--) {
     const [row, size] = [rows[at] as Request, sizes[at] as number];
-    const key = keyOf(row[2], row[0]);
+    const key = keyOf(row[RequestField.Kind], row[RequestField.Id]);
     if (seen.has(key)) continue;
     seen.add(key);
     replyBytes += size - (merged.sizes.at(-REPLY_WINDOW) ?? 0);
-    merged.rows.push(replyBytes <= REPLY_BYTES_MAX ? row : (row.with(1, DISCARDED) as unknown as Request));
+    merged.rows.push(replyBytes <= REPLY_BYTES_MAX ? row : (row.with(RequestField.Reply, DISCARDED) as never));
     merged.sizes.push(size);
   }
   return { rows: merged.rows.reverse(), sizes: merged.sizes.reverse() };
 }
 
-const sizesOf = (rows: readonly Request[]): number[] => rows.map((row) => row[1].length);
+const sizesOf = (rows: readonly Request[]): number[] => rows.map((row) => row[RequestField.Reply].length);
 
 function includes(sorted: Uint32Array, value: number): boolean {
   let [low, high] = [0, sorted.length];

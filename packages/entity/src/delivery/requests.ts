@@ -15,7 +15,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { PackedRows } from '../data/packed-rows.ts';
-import { type Extras, type Request, type StepId, unescapeId } from '../data/record.ts';
+import { type Extras, type Request, RequestField, StepField, type StepId, stepOf, unescapeId } from '../data/record.ts';
 import { encodeValue } from '../data/values.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
@@ -48,7 +48,8 @@ const [UNIQUE_KEY, TELL_ID] = [/-8[\da-f]{3}-8[\da-f]{3}-[\da-f]{12}/, /^[\w-]{4
 /** The expired ids of jobs wait until there are this many, so that a queue gets few calls. */
 const JOBS_PER_CHECK = 32;
 
-const stepOf = (request: Request): StepId | undefined => request[6];
+/** An id that differs in one of these fields has been renewed or used again. */
+const USE_FIELDS = [RequestField.At, RequestField.Digest, RequestField.Step] as const;
 
 let noReply: Uint8Array | undefined;
 
@@ -70,7 +71,7 @@ export class Requests {
 
   constructor(activation: Sender, rows: readonly Request[]) {
     this.activation = activation;
-    for (const row of rows) this.recent.set(keyOf(row[2], row[0]), row);
+    for (const row of rows) this.recent.set(keyOf(row[RequestField.Kind], row[RequestField.Id]), row);
   }
 
   /** Whether handlers should wait for the next save, or for the archive. */
@@ -104,13 +105,15 @@ export class Requests {
 
   /** Whether the compensation of a step has undone its call with this id. */
   wasCompensated(id: string, [entity, run, name]: StepId): boolean {
-    const isOwn = ({ 6: step }: Request): boolean => step?.[0] === entity && step[2] === name;
+    const isOwn = (row: Request): boolean =>
+      stepOf(row)?.[StepField.Entity] === entity && stepOf(row)?.[StepField.Name] === name;
     const rows = [...this.recent.values().filter(isOwn), ...(this.archive?.filter(isOwn) ?? [])];
-    const undoing = rows.filter(({ 6: step }) => step?.[3] === 'compensation' && step[1] === run);
+    const ofKind = (kind: string): Request[] => rows.filter((row) => stepOf(row)?.[StepField.Kind] === kind);
+    const undoing = ofKind('compensation').filter((row) => stepOf(row)?.[StepField.Run] === run);
     // The `key` of a step begins with the type of its run.
     const key = `${splitId(unescapeId(entity)).type}/`;
     const sourceOf = (each: string): string => (each.includes(key) ? key : UNIQUE_KEY.test(each) ? '' : each);
-    const ofStep = new Set(rows.flatMap(([each, , , , , , step]) => (step?.[3] === 'step' ? sourceOf(each) : [])));
+    const ofStep = new Set(ofKind('step').map(([each]) => sourceOf(each)));
     // An id that the step has used too undoes only those calls. Any other, such as 'refund-1', undoes all, as in release 0.5.
     const undoesAll = (each: string): boolean => !TELL_ID.test(each) && !ofStep.has(sourceOf(each));
     return undoing.some(([each]) => each === id || id.includes(key) || undoesAll(each));
@@ -124,7 +127,7 @@ export class Requests {
   find(kind: string, id: string): Request | undefined {
     const recent = this.recent.get(keyOf(kind, id)) ?? this.recent.get(keyOf(undefined, id));
     const row = recent ?? this.archive?.find(kind, id);
-    return recent === undefined && row?.[5] !== undefined ? this.withoutReply(row) : row;
+    return recent === undefined && row?.[RequestField.Erased] !== undefined ? this.withoutReply(row) : row;
   }
 
   add(kind: string, id: string, digest: number | undefined, reply: Uint8Array, step?: StepId): void {
@@ -155,7 +158,7 @@ export class Requests {
     if (this.archive !== undefined && this.erasesReplies) this.unarchive(this.archive);
     this.archive?.onErased();
     for (const [key, row] of recent) {
-      if (row[2] === undefined) recent.delete(key);
+      if (row[RequestField.Kind] === undefined) recent.delete(key);
       else recent.set(key, this.withoutReply(afterErase(row, key === eraser ? 'by-this-call' : 'later')));
     }
   }
@@ -172,8 +175,8 @@ export class Requests {
     const { recent } = this;
     const ofSteps: Request[] = [];
     for (const [key, row] of recent) {
-      if (recent.size - ofSteps.length <= KEPT.always || now - (row[3] ?? 0) < RETENTION) break;
-      if (row[6] === undefined) recent.delete(key);
+      if (recent.size - ofSteps.length <= KEPT.always || now - (row[RequestField.At] ?? 0) < RETENTION) break;
+      if (stepOf(row) === undefined) recent.delete(key);
       else ofSteps.push(row);
     }
     if (this.archive?.trim(now) && !this.hasWarned) {
@@ -199,9 +202,10 @@ export class Requests {
       const [id, , kind, at] = row;
       const current = this.find(kind as string, id);
       // The id may have been used again in the meantime.
-      if (current === undefined || current[3] !== at) continue;
+      if (current === undefined || current[RequestField.At] !== at) continue;
       this.recent.delete(keyOf(kind, id));
-      if (repeatable.has(row)) renewed.push([keyOf(kind, id), current.with(3, activation.now()) as unknown as Request]);
+      if (repeatable.has(row))
+        renewed.push([keyOf(kind, id), current.with(RequestField.At, activation.now()) as unknown as Request]);
     }
     this.recent = new Map([...renewed, ...this.recent]);
     this.replyBytes = Number.POSITIVE_INFINITY;
@@ -217,7 +221,7 @@ export class Requests {
   private discardReplies(): void {
     const { recent } = this;
     let excess = -REPLY_BYTES_MAX;
-    for (const row of recent.values()) excess += row[1].length;
+    for (const row of recent.values()) excess += row[RequestField.Reply].length;
     for (const [key, [id, { length }, ...rest]] of recent) {
       if (excess <= 0) break;
       excess -= length;
@@ -233,9 +237,9 @@ export class Requests {
     if (this.isArchiving || count < KEPT.page.value || activation.isClosed) return;
     const oldest = new Map(recent.entries().take(count));
     const onDurable = (isKept: boolean): void => {
-      // An id with another time, digest or step has been renewed or used again.
       for (const [key, row] of oldest)
-        if (isKept && [3, 4, 6].every((field) => this.recent.get(key)?.[field] === row[field])) this.recent.delete(key);
+        if (isKept && USE_FIELDS.every((field) => this.recent.get(key)?.[field] === row[field]))
+          this.recent.delete(key);
       this.isArchiving = false;
       activation.saveLater();
       activation.resume();
@@ -255,8 +259,9 @@ export class Requests {
 
   /** Discards the reply to a call from before an erase. A retry still succeeds if the reply was undefined. */
   private withoutReply(row: Request): Request {
-    const hasData = row[1].length > 0 && Buffer.compare(row[1], (noReply ??= encodeReply(undefined))) !== 0;
-    return hasData && this.erasesReplies ? (row.with(1, DISCARDED) as unknown as Request) : row;
+    const reply = row[RequestField.Reply];
+    const hasData = reply.length > 0 && Buffer.compare(reply, (noReply ??= encodeReply(undefined))) !== 0;
+    return hasData && this.erasesReplies ? (row.with(RequestField.Reply, DISCARDED) as unknown as Request) : row;
   }
 
   /**
@@ -269,7 +274,7 @@ export class Requests {
     recent.clear();
     this.replyBytes = Number.POSITIVE_INFINITY;
     for (const row of rows) {
-      const key = keyOf(row[2], row[0]);
+      const key = keyOf(row[RequestField.Kind], row[RequestField.Id]);
       recent.delete(key);
       recent.set(key, row);
     }
