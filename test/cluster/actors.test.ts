@@ -200,7 +200,7 @@ onEachBroker('actors across processes', (servers, broker) => {
     ]);
   });
 
-  it('calls handlers by name between versions, and rejects an unknown handler (cluster-10)', async () => {
+  it('calls handlers by name between versions, and rejects an unknown handler', async () => {
     const deposit = (state: { balance: number }, amount: number) => (state.balance += amount);
     const withdraw = (state: { balance: number }, amount: number) => (state.balance -= amount);
     const init = () => ({ balance: 0 });

@@ -52,7 +52,7 @@ describe.each(['two-phase', 'three-phase'] as const)('%s commit with participant
     expect(await Promise.all([1, 2, 4].map((id) => coordinator.outcome(id)))).toEqual(['commit', 'abort', 'unknown']);
   });
 
-  it('transaction-1: resolves the transactions of a system that stopped before and after their decisions', async () => {
+  it('resolves the transactions of a system that stopped before and after their decisions', async () => {
     await using test = await setUp();
     const { file } = test;
     const first = await commit.start(test.system, { ...test.options, protocol });

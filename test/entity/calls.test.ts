@@ -98,7 +98,7 @@ describe('activation', () => {
     expect(await Promise.all(range(100).map((key) => system.entity(Counter, `${key}`).ask.get()))).toEqual(range(100));
   });
 
-  it('cluster-7: keeps the order of messages that arrive around a passivation', async () => {
+  it('keeps the order of messages that arrive around a passivation', async () => {
     const { system } = await start(ALL, { activeMax: 1 });
     const cart = system.entity(Cart, 'ann');
     for (const item of range(60)) {
@@ -357,7 +357,7 @@ describe('failures of the store', () => {
     expect(await cart.ask.items()).toEqual(['a']);
   });
 
-  it('cluster-8: reloads after a save that failed but committed', async () => {
+  it('reloads after a save that failed but committed', async () => {
     const { system, disk, after } = await start(ALL);
     const cart = system.entity(Cart, 'ann');
     disk.nextSave = (changes) => disk.inner.save(changes).then(() => Promise.reject(new Error('timeout')));
@@ -366,7 +366,7 @@ describe('failures of the store', () => {
     expect(await cart.ask.items()).toEqual(['a']);
   });
 
-  it('cluster-8: fences off a failed save that reaches the store later', async () => {
+  it('fences off a failed save that reaches the store later', async () => {
     const { system, disk, after } = await start(ALL);
     const cart = system.entity(Cart, 'ann');
     disk.nextSave = () => Promise.reject(new Error('timeout'));
@@ -375,7 +375,7 @@ describe('failures of the store', () => {
     expect(await disk.inner.save(disk.saves[0] ?? [])).toEqual([0]);
   });
 
-  it('cluster-1: commits only one of two activations of a key', async () => {
+  it('commits only one of two activations of a key', async () => {
     const old = await start(ALL);
     const stale = old.system.entity(Cart, 'ann');
     await stale.ask.add('a');
@@ -408,7 +408,7 @@ describe('failures of the store', () => {
 describe('bad input', () => {
   const INVALID = withCode('TROUPE_OPTION_INVALID');
 
-  it('cluster-11: keeps any two keys apart', async () => {
+  it('keeps any two keys apart', async () => {
     const { system } = await start(ALL);
     const keys = [
       '',

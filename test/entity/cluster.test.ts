@@ -35,7 +35,7 @@ describe.skipIf(!hasNatsServer())('entities in a cluster (needs nats-server)', {
     return { join, disk, start };
   }
 
-  it('cluster-7: keeps calls in order while a process joins and another leaves', async () => {
+  it('keeps calls in order while a process joins and another leaves', async () => {
     const { start } = await cluster();
     const a = await start('a');
     const b = await start('b');
@@ -75,7 +75,7 @@ describe.skipIf(!hasNatsServer())('entities in a cluster (needs nats-server)', {
     expect(streams).toMatchObject([a, b].map(() => ({ outcome: { code: 'TROUPE_STOPPED' } })));
   });
 
-  it('cluster-1: answers no read from stale state after it has been replaced unnoticed', async () => {
+  it('answers no read from stale state after it has been replaced unnoticed', async () => {
     const { disk, start } = await cluster();
     const room = (await start('a')).system.entity(Room, 'lobby');
     await room.ask.add();

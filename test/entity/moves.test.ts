@@ -71,7 +71,7 @@ async function keysOn(system: System, node: string, count: number): Promise<stri
   return keys.filter((_, index) => nodes[index] === node);
 }
 
-it.each([0, 1])('cluster-7: no message fails or is overtaken while nodes come and go (seed %i)', (seed) =>
+it.each([0, 1])('no message fails or is overtaken while nodes come and go (seed %i)', (seed) =>
   simulate(
     seed,
     async (system, world, entities, claims) => {
@@ -97,7 +97,7 @@ it.each([0, 1])('cluster-7: no message fails or is overtaken while nodes come an
   ),
 );
 
-it('cluster-6: a stuck entity delays neither the calls to other shards nor the removal of its node', () =>
+it('a stuck entity delays neither the calls to other shards nor the removal of its node', () =>
   simulate(0, async (system, world) => {
     const [stuck = '', ...others] = await keysOn(system, 'n1', 40);
     const hanging = system

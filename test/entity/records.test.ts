@@ -113,28 +113,25 @@ describe('versions of the state', () => {
   it.each([
     ['0.4', 'immediately'],
     ['0.3', 'with the next change'],
-  ] as const)(
-    'cluster-10: migrates a state under %s, saves it %s, and hides it from the older version',
-    async (defaults, when) => {
-      const Second = second(split);
-      const { system, disk, stop } = await start([Second], { defaults, disk: await diskWith(RECORD) });
-      expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1'] });
-      expect(disk.saves.length > 0).toBe(when === 'immediately');
-      await system.entity(Second, 'ada').ask.add('King');
-      await system.advance(200_000);
-      expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1', 'King'] });
-      await stop();
+  ] as const)('migrates a state under %s, saves it %s, and hides it from the older version', async (defaults, when) => {
+    const Second = second(split);
+    const { system, disk, stop } = await start([Second], { defaults, disk: await diskWith(RECORD) });
+    expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1'] });
+    expect(disk.saves.length > 0).toBe(when === 'immediately');
+    await system.entity(Second, 'ada').ask.add('King');
+    await system.advance(200_000);
+    expect(await system.entity(Second, 'ada').ask.get()).toEqual({ names: ['Ada', 'Lovelace', 'v1', 'King'] });
+    await stop();
 
-      const record = await stored(disk);
-      const older = await start([First], { disk });
-      await expect(older.system.entity(First, 'ada').ask.rename('x')).rejects.toMatchObject({
-        ...UNREADABLE,
-        message: expect.stringContaining('has version 2, but the definition has version 1'),
-      });
-      await older.system.advance(600_000);
-      expect(await stored(disk)).toBe(record);
-    },
-  );
+    const record = await stored(disk);
+    const older = await start([First], { disk });
+    await expect(older.system.entity(First, 'ada').ask.rename('x')).rejects.toMatchObject({
+      ...UNREADABLE,
+      message: expect.stringContaining('has version 2, but the definition has version 1'),
+    });
+    await older.system.advance(600_000);
+    expect(await stored(disk)).toBe(record);
+  });
 
   it.each([
     ['is missing', undefined],

@@ -100,7 +100,7 @@ it('fires a reminder once although the store is down when it is due', async () =
   expect([disk.saves.length, (await ref.ask.rings()).length]).toEqual([3, 1]);
 });
 
-it('cluster-9: survives a restart, and coalesces the periods that were missed', async () => {
+it('keeps a reminder across a restart, and coalesces the periods that were missed', async () => {
   const first = await alarm();
   await first.ref.ask.set(['ring', 1_000, { every: 1_000, payload: 'tick' }]);
   await first.ref.ask.set(['ring', 2_000, { name: 'once', payload: 'once' }]);
@@ -110,7 +110,7 @@ it('cluster-9: survives a restart, and coalesces the periods that were missed', 
   expect((await ref.ask.rings()).join(' ')).toBe('100500,tick 100500,once 101000,tick');
 });
 
-it('cluster-9: wakes a bounded number of entities concurrently after downtime, and all of them', async () => {
+it('wakes a bounded number of entities concurrently after downtime, and all of them', async () => {
   const keys = Array.from({ length: 300 }, (_, index) => `${index}`);
   const first = await alarm();
   await Promise.all(keys.map((key) => first.system.entity(Alarm, key).ask.set(['slow', 1_000])));

@@ -70,7 +70,7 @@ export function storeConformance(open: () => Promise<EntityStore>, isDurable = t
     expect(await store.keys('keys', '\0', 1)).toEqual(['a\0']);
   });
 
-  it('cluster-1: fences off the saves of an earlier epoch, and only those', async () => {
+  it('fences off the saves of an earlier epoch, and only those', async () => {
     const [old, other] = [await writer(store, 'fence', 2), await writer(store, 'fence', 3)];
     await store.save([old('a', 'first')]);
     const current = await writer(store, 'fence', 2);

@@ -92,7 +92,7 @@ describe.skipIf(!hasNatsServer())('embedded locks in a cluster (needs nats-serve
     await expectSuccession(former, next, locks);
   });
 
-  it.runIf(IS_FULL)('partition, lock-6: a dropped connection does not release a lock', async () => {
+  it.runIf(IS_FULL)('partition: a dropped connection does not release a lock', async () => {
     const [{ proxy, locks }, other] = await Promise.all([clientBehindProxy(), openFor(backend)]);
     const held = await locks.lock('reconnect');
     proxy.cut();

@@ -147,13 +147,13 @@ export function conformance(backend: Backend): void {
     expect((await b.info('owned'))?.token).toBe(next.token);
   });
 
-  it('lock-12: is not re-entrant, even for the same handle and owner name', async () => {
+  it('is not re-entrant, even for the same handle and owner name', async () => {
     const [a, twin] = await Promise.all([openFor(backend, { owner: 'a' }), openFor(backend, { owner: 'a' })]);
     await using _held = await a.lock('re-entrant');
     expect([await a.tryLock('re-entrant'), await twin.tryLock('re-entrant')]).toEqual([null, null]);
   });
 
-  it('lock-3, lock-5: signals an expiry, and a late release leaves the next holder alone', async () => {
+  it('signals an expiry, and a late release leaves the next holder alone', async () => {
     const [a, b] = await pair();
     const stale = await a.lock('expiry', { ttl: 1_000, autoRenew: false });
     const { signal } = stale;

@@ -24,7 +24,7 @@ describe('embedded locks on disk', () => {
     return { storage: { directory }, ttl: LONG_TTL, requestTimeout: 60_000 };
   }
 
-  it('restart, lock-11: keeps locks and tokens when every member is killed, and when the system restarts', async () => {
+  it('restart: keeps locks and tokens when every member is killed, and when the system restarts', async () => {
     const options = settings();
     let token: number;
     {

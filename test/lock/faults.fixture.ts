@@ -27,21 +27,18 @@ export function clientFaults(backend: Backend): void {
     expect(held.isHeld).toBe(true);
   });
 
-  it.runIf(IS_FULL)(
-    'pause, lock-1, lock-4: a paused holder knows of the loss, is fenced and can lock again',
-    async () => {
-      const [a, b] = await Promise.all([openFor(backend, { ttl: 1_000 }), openFor(backend)]);
-      const paused = await a.lock('pause');
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SHORT_TTL);
-      expect([paused.isHeld, paused.signal.aborted]).toEqual([false, true]);
-      const next = await b.lock('pause');
-      await expectSuccession(paused, next, a);
-      expect(await a.tryLock('pause')).toBeNull();
-      await next.unlock();
-      await using again = await a.lock('pause');
-      expect(again.token).toBeGreaterThan(next.token);
-    },
-  );
+  it.runIf(IS_FULL)('pause: a paused holder knows of the loss, is fenced and can lock again', async () => {
+    const [a, b] = await Promise.all([openFor(backend, { ttl: 1_000 }), openFor(backend)]);
+    const paused = await a.lock('pause');
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SHORT_TTL);
+    expect([paused.isHeld, paused.signal.aborted]).toEqual([false, true]);
+    const next = await b.lock('pause');
+    await expectSuccession(paused, next, a);
+    expect(await a.tryLock('pause')).toBeNull();
+    await next.unlock();
+    await using again = await a.lock('pause');
+    expect(again.token).toBeGreaterThan(next.token);
+  });
 
   it.runIf(IS_FULL)("pause: a caller's own stall does not make the backend unavailable", async () => {
     // The first handle waits until the backend has started.
@@ -52,7 +49,7 @@ export function clientFaults(backend: Backend): void {
     expect(await requests).toMatchObject([{ isHeld: true }, false]);
   });
 
-  it("clock jump, lock-12: a jump of the client's wall clock neither ends nor extends a lock", async () => {
+  it("clock jump: a jump of the client's wall clock neither ends nor extends a lock", async () => {
     const [a, b] = await Promise.all([openFor(backend), openFor(backend)]);
     onTestFinished(() => void vi.useRealTimers());
     vi.useFakeTimers({ toFake: ['Date'], shouldAdvanceTime: true });

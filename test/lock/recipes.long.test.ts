@@ -29,7 +29,7 @@ function inspect({ address }: Server): Redis {
 }
 
 describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => {
-  it('lock-8: acquires and releases with one script each, and keeps only its counter', async () => {
+  it('acquires and releases with one script each, and keeps only its counter', async () => {
     await using servers = await startServers('redis');
     await using locks = await open('redis', servers.addresses);
     const redis = inspect(servers.all[0] as Server);
@@ -45,7 +45,7 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     expect(commands.filter((name) => /eval|get|set|del/.test(name))).toEqual(['eval', 'eval']);
   });
 
-  it('lock-10: releases an attempt that reached only a minority', async () => {
+  it('releases an attempt that reached only a minority', async () => {
     await using servers = await startServers('redis', { count: 3 });
     const [free, ...taken] = servers.all as [Server, ...Server[]];
     await using partial = await open(
@@ -60,7 +60,7 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     await until(async () => (await redis.exists('troupe:lock:holder:k')) === 0);
   });
 
-  it('lock-13: issues growing tokens although the counters of a quorum differ', async () => {
+  it('issues growing tokens although the counters of a quorum differ', async () => {
     await using servers = await startServers('redis', { count: 3 });
     const [ahead, , last] = servers.all as [Server, Server, Server];
     await inspect(ahead).set('troupe:lock:token', 1_000);
@@ -73,7 +73,7 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     expect([first.token > 1_000, second.token > first.token]).toEqual([true, true]);
   });
 
-  it('restart, lock-11: forgets locks, but does not reuse tokens, without appendfsync always', async () => {
+  it('restart: forgets locks, but does not reuse tokens, without appendfsync always', async () => {
     await using servers = await startServers('redis', { isVolatile: true });
     const server = servers.all[0] as Server;
     await using locks = await open('redis', servers.addresses);
@@ -268,7 +268,7 @@ describe.skipIf(!isInstalled('zookeeper'))('the ZooKeeper backend (needs zookeep
     expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('maxSessionTimeout'));
   });
 
-  it('lock-12: each waiter watches only its predecessor', async () => {
+  it('each waiter watches only its predecessor', async () => {
     const handles = await Promise.all([1, 2, 3, 4].map(() => open('zookeeper', servers.addresses)));
     const held = await (await open('zookeeper', servers.addresses)).lock('herd');
     const waits = handles.map(async (locks) => await (await locks.lock('herd')).unlock());
@@ -278,7 +278,7 @@ describe.skipIf(!isInstalled('zookeeper'))('the ZooKeeper backend (needs zookeep
     await Promise.all(waits);
   });
 
-  it.each(['completed', 'cancelled'])('lock-7: finds its node after a lost reply to create (%s)', async (outcome) => {
+  it.each(['completed', 'cancelled'])('finds its node after a lost reply to create (%s)', async (outcome) => {
     const server = servers.all[0] as Server;
     const key = `orphan-${outcome}`;
     await using proxy = await startProxy(server.address);

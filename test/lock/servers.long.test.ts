@@ -69,7 +69,7 @@ for (const { name, kind, count } of DEPLOYMENTS) {
       },
     );
 
-    it.skipIf(isSharded)('partition, lock-6: a dropped connection does not release a lock', async () => {
+    it.skipIf(isSharded)('partition: a dropped connection does not release a lock', async () => {
       const { locks, cut, heal } = await openBehindProxies(LONG_TTL);
       const other = await openFor(backend);
       const held = await locks.lock('reconnect');
@@ -80,7 +80,7 @@ for (const { name, kind, count } of DEPLOYMENTS) {
       await held.unlock();
     });
 
-    it('restart, lock-11: keeps locks and tokens when all servers are killed', async () => {
+    it('restart: keeps locks and tokens when all servers are killed', async () => {
       const [a, b] = await Promise.all([openFor(backend), openFor(backend)]);
       const held = await a.lock('restart');
       await Promise.all(servers.all.map((server) => server.kill()));

@@ -97,7 +97,7 @@ describe('a saga', () => {
     expect(script.calls).toEqual(['reserve', 'pay', 'pack', 'packed', 'undo pack', 'undo reserve']);
   });
 
-  it("transaction-12: a step reads neither a parallel step's result nor another attempt's changes", async () => {
+  it("a step reads neither a parallel step's result nor another attempt's changes", async () => {
     const { run } = await running();
     const seen: unknown[] = [];
     script.behaviours['pack'] = ({ data, results, attempt }) => {

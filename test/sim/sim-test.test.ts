@@ -16,7 +16,7 @@ it('fails with the seed, the violation, the diagram and the replay command', asy
   );
 });
 
-it('simulation-7: fails if a sometimes condition never held', async () => {
+it('fails if a sometimes condition never held', async () => {
   await expect(runSeeds({ seeds: 1, workers: 1 }, 'commit')).rejects.toThrow(/Never reached: 'a transaction /);
 });
 

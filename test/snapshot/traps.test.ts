@@ -31,7 +31,7 @@ async function two(system: System) {
   return { a, b };
 }
 
-describe('snapshot-2, snapshot-3, snapshot-9: messages sent before the snapshot', () => {
+describe('messages sent before the snapshot', () => {
   it('appear exactly once, in a state, a mailbox or a channel', async () => {
     await using system = await createSystem({ defaults: '0.4', nodes: 2 });
     const { a, b } = await two(system);
@@ -52,7 +52,7 @@ describe('snapshot-2, snapshot-3, snapshot-9: messages sent before the snapshot'
   });
 });
 
-describe('snapshot-4, snapshot-5, snapshot-6: concurrent snapshots', () => {
+describe('concurrent snapshots', () => {
   it('are complete and have distinct ids', async () => {
     await using system = await createSystem({ defaults: '0.4', nodes: 2 });
     const { a } = await two(system);
@@ -72,7 +72,7 @@ describe('snapshot-4, snapshot-5, snapshot-6: concurrent snapshots', () => {
   });
 });
 
-describe('snapshot-7, snapshot-8: nodes without traffic', () => {
+describe('nodes without traffic', () => {
   it('are included', async () => {
     await using system = await createSystem({ defaults: '0.4', nodes: 3 });
     await system.spawn(Keeper, 'alone', { node: 'n3', name: 'alone' });
@@ -82,7 +82,7 @@ describe('snapshot-7, snapshot-8: nodes without traffic', () => {
   });
 });
 
-describe('snapshot-10: a recorded state', () => {
+describe('a recorded state', () => {
   it('is a copy that later changes do not affect', async () => {
     await using system = await createSystem({ defaults: '0.4' });
     const keeper = await system.spawn(Keeper, { deep: [1] }, { name: 'a' });
@@ -123,7 +123,7 @@ describe('snapshot-10: a recorded state', () => {
   });
 });
 
-describe('snapshot-11: self-sends, timers, and queued and stashed messages', () => {
+describe('self-sends, timers, and queued and stashed messages', () => {
   it('are included', async () => {
     await using system = await createSystem({ defaults: '0.4' });
     const keeper = await system.spawn(Keeper, undefined, { name: 'a' });
@@ -149,7 +149,7 @@ describe('snapshot-11: self-sends, timers, and queued and stashed messages', () 
   });
 });
 
-describe('snapshot-12: a node crash during a snapshot', () => {
+describe('a node crash during a snapshot', () => {
   it('aborts the snapshot and is named, and a snapshot after the restart is complete', async () => {
     await using system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'fatal' });
     const { a, b } = await two(system);

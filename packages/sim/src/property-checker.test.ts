@@ -102,7 +102,7 @@ describe('properties', () => {
     }
   });
 
-  it('simulation-4: under eventually find a livelock that runs without a fault-free phase miss', () => {
+  it('under eventually find a livelock that needs a fault-free phase to be detected', () => {
     // Two requests with the same timestamp both wait forever. That is safe, but makes no progress.
     const { core } = mutexSimulation();
     const stuck: typeof core = {

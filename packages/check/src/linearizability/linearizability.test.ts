@@ -79,7 +79,7 @@ test('a pending write may take effect and be read later', () => {
   expect(verdict('a:w1 a:ok b:w2 c:r c:ok=2')).toBe('ok');
 });
 
-test('simulation-6: a pending write need not take effect', () => {
+test('a pending write need not take effect', () => {
   expect(verdict('a:w1 a:ok b:w2 b:info c:r c:ok=1 c:r c:ok=1')).toBe('ok');
   expect(verdict('a:w1 a:ok b:w2 b:info')).toBe('ok');
   // This holds even if the model rejects the pending operation in every state that it could be applied to.
@@ -112,7 +112,7 @@ test('a completed operation with an unknown output still takes effect', () => {
   expect(checkLinearizability(recorder.history(), register()).verdict).toBe('illegal');
 });
 
-test('simulation-5: events are ordered by line, and timestamps are ignored', () => {
+test('events are ordered by line, and timestamps are ignored', () => {
   const stale = (...times: number[]) =>
     readJsonl(`{"format":"troupe-history","version":1}
 {"type":"invoke","process":"a","input":{"f":"write","value":1},"time":${times[0]}}

@@ -124,7 +124,7 @@ test('a queue returns values in FIFO order, and null when it is empty', () => {
   ).toBe(2);
 });
 
-test('locks-1: a token that is not greater than the last one is illegal', () => {
+test('a token that is not greater than the last one is illegal', () => {
   expect(
     legal(lock(), [
       ['acquire', null, 33],
@@ -158,7 +158,7 @@ test('acquire fails on a held lock and succeeds on a free one', () => {
   ).toBe(1);
 });
 
-test('locks-3: a late release does not free the lock of another holder', () => {
+test('a late release does not free the lock of another holder', () => {
   const expired: Step[] = [
     ['acquire', null, 1],
     ['expire', 1],

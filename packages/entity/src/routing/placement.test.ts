@@ -5,7 +5,7 @@ import { ALL_SHARDS, type Member, shardOf } from './placement.ts';
 const processOf = (shard: number, owner: string | undefined, members: Member[]) =>
   new Placement(members).ownerOf(shard, owner);
 
-it('cluster-10: gives keys the same shards in every version', () => {
+it('gives keys the same shards in every version', () => {
   const keys = ['', 'ada', 'user:1', 'é\u{1F600}', '\ud800'];
   expect(keys.map((key) => shardOf('User', key))).toEqual([75, 245, 230, 33, 106]);
 });
@@ -20,7 +20,7 @@ describe('placement on processes', () => {
   const owners = (owner: string | undefined, members: Member[]) =>
     [...new Set(ALL_SHARDS.map((shard) => processOf(shard, owner, members)))].sort();
 
-  it('cluster-5: moves shards only to the newest version during a rolling upgrade', () => {
+  it('moves shards only to the newest version during a rolling upgrade', () => {
     const members = [member('a', '1.10'), member('b', '1.9', true), member('c', '1.9'), member('d', '1.9')];
     expect(owners('b', members)).toEqual(['a']);
     expect(owners(undefined, members)).toEqual(['a']);

@@ -90,7 +90,7 @@ describe('§4.1 the client', () => {
     ]);
   });
 
-  it('starts no view change by retransmitting an executed request (pbft-8)', () => {
+  it('starts no view change by retransmitting an executed request', () => {
     const cluster = new Cluster();
     for (let round = 0; round < 30; round++) {
       cluster.submit(requestFrame());
@@ -279,7 +279,7 @@ describe('§4.4 view changes', () => {
 });
 
 describe('§4.5.2 liveness', () => {
-  it('doubles the timeout after each view change that fails (pbft-9)', () => {
+  it('doubles the timeout after each view change that fails', () => {
     const cluster = new Cluster();
     cluster.delivers = ({ message }) => message.kind !== 'pre-prepare' && message.kind !== 'view-change';
     cluster.submit(requestFrame());
@@ -291,7 +291,7 @@ describe('§4.5.2 liveness', () => {
     expect(periods.slice(1)).toEqual([4, 8, 16, 32]);
   });
 
-  it('joins a view change that f+1 replicas ask for, but not one that f ask for (pbft-9)', () => {
+  it('joins a view change that f+1 replicas ask for, but not one that f ask for', () => {
     const cluster = new Cluster();
     const status = { ...cluster.sentOf('status')[0], wantedView: 1 } as Parameters<typeof sealed>[2];
     cluster.inject(2, 3, status);

@@ -29,7 +29,7 @@ describe('the orchestrator', () => {
     return { state, step, start };
   }
 
-  it('transaction-12: shows, acknowledges and invokes nothing until the record is durable', () => {
+  it('shows, acknowledges and invokes nothing until the record is durable', () => {
     const { state, step, start } = started();
     expect([start(1), start(2)]).toEqual([['persist'], []]);
     expect(state.runs.get('a')?.stored).toBeUndefined();

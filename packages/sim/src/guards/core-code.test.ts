@@ -24,7 +24,7 @@ const doing = (act: () => unknown): Simulation<Mutex, { entries: number }> => ({
   },
 });
 
-describe('simulation-2: the guards for cores', () => {
+describe('the guards for cores', () => {
   it('reject real randomness in seeded runs on worker threads', async () => {
     const { found, shrunk } = await simulate({
       ...SANDBOX_DEFAULTS,

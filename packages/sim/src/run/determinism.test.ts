@@ -34,7 +34,7 @@ describe('the same seed', () => {
     }
   });
 
-  it.each(STRATEGIES)('simulation-1: produces the same run regardless of earlier runs (%s)', async (strategy) => {
+  it.each(STRATEGIES)('produces the same run regardless of earlier runs (%s)', async (strategy) => {
     const hashes = async (seeds: readonly number[]): Promise<Map<number, string>> => {
       const runnable = coreRunnable(mutexSimulation());
       const found = new Map<number, string>();

@@ -240,7 +240,7 @@ describe('a node that crashes', () => {
     );
   });
 
-  it('simulation-3: has a running clock after it restarts', () => {
+  it('has a running clock after it restarts', () => {
     let restarts = 0;
     runs(
       { faults: { links: reliable, processes: { ...healthy, crashes: () => 1 }, clocks: { jumpMax: 500 as Ticks } } },

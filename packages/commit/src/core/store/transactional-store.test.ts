@@ -45,7 +45,7 @@ describe('a transactional store group', () => {
     expect(prepare(3, { reads: [['x', version]] })).toBe('conflict');
   });
 
-  it('transaction-6: rejects a prepare after its abort, also once it has dropped the record', () => {
+  it('rejects a prepare after its abort, also once it has dropped the record', () => {
     const { apply, prepare, state } = group();
     apply({ kind: 'abort', id: 1 });
     expect(prepare(1, { writes: [['x', 1]] })).toBe('aborted');

@@ -40,16 +40,13 @@ function mergedInRandomOrder(random: Random, writes: readonly (readonly [string,
   return store;
 }
 
-it.each([siblingStates, registerStates])(
-  'has equal entries and hashes after any order of merges (dht-14) %#',
-  (states) => {
-    for (let seed = 0; seed < 100; seed++) {
-      const random = new Random(seed);
-      const writes = ['a', 'b', 'c'].flatMap((key) => states(random).map((entry) => [key, entry] as const));
-      expect(mergedInRandomOrder(random, writes)).toEqual(mergedInRandomOrder(random, writes));
-    }
-  },
-);
+it.each([siblingStates, registerStates])('has equal entries and hashes after any order of merges %#', (states) => {
+  for (let seed = 0; seed < 100; seed++) {
+    const random = new Random(seed);
+    const writes = ['a', 'b', 'c'].flatMap((key) => states(random).map((entry) => [key, entry] as const));
+    expect(mergedInRandomOrder(random, writes)).toEqual(mergedInRandomOrder(random, writes));
+  }
+});
 
 it('changes the root with every version, and restores it when the key is removed', () => {
   const store = createStore(layout);

@@ -43,7 +43,7 @@ describe('operations', () => {
     }
   });
 
-  it('keeps each key on exactly N distinct owners (dht-5, dht-6)', () => {
+  it('keeps each key on exactly N distinct owners', () => {
     const cluster = filled(new Cluster({ layout: { points: 1 } }), 100);
     expectOnOwnersOnly(cluster, 100);
     for (const key of keys(100)) expect(new Set(cluster.replicasOf(key).owners).size).toBe(3);
