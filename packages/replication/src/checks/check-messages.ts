@@ -61,6 +61,7 @@ export interface RestoreChecked {
   readonly isRestorable?: boolean;
 }
 
+/** Reports whether a member continues from the fallback snapshot of a stop. */
 export interface FallbackUse {
   readonly kind: 'fallback-use';
   /** The position at which the fallback snapshot has replaced the replayed state, or may yet do so. */
