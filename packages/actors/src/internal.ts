@@ -18,6 +18,7 @@ export {
   IGNORED_ALLOWANCE,
   IS_UNRESPONSIVE,
 } from './kernel/stats.ts';
+export { within } from './kernel/timers.ts';
 export { NAME_SLOTS_BYTES } from './naming/name-cache.ts';
 export {
   clusterSupports,

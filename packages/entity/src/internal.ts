@@ -59,6 +59,7 @@ export {
   stagedMessages,
 } from './service/saved-entities.ts';
 export { readStates } from './service/saved-states.ts';
+export type { RepeatChecks, StoredEntity } from './service/staged-messages.ts';
 export { askOrStage, cancelledSend, followStaged, tellInTransaction } from './service/staged-messages.ts';
 export type { IntakeProgress } from './service/staging-poller.ts';
 export { entityPart } from './service/start.ts';

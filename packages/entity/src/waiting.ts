@@ -1,12 +1,13 @@
 /** Waits on a kernel's timers, which are virtual in tests and simulations. */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { within } from '@troupe/actors/internal';
 
-type Timed = Pick<BareKernel, 'timers'>;
+export { within };
 
 const POLL = 2;
 
-export const sleep = ({ timers }: Timed, delay: number): Promise<void> =>
+export const sleep = ({ timers }: Pick<BareKernel, 'timers'>, delay: number): Promise<void> =>
   new Promise((resolve) => void timers.after(delay, resolve));
 
 /** Lets `until` react to a node's finished calls without a timer, which the test kit's clock would not fire. */
@@ -32,16 +33,4 @@ export async function until(
 ): Promise<void> {
   const end = kernel.timers.now() + timeout;
   while (!attempt() && kernel.timers.now() < end) await within(kernel, period, kernel.use(Progress).next());
-}
-
-/** Resolves when `work` settles or the time is up. It never rejects. */
-export function within({ timers }: Timed, timeout: number, work: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = timeout === Number.POSITIVE_INFINITY ? undefined : timers.after(timeout, resolve);
-    const settle = (): void => {
-      timers.cancel(timer);
-      resolve();
-    };
-    work.then(settle, settle);
-  });
 }

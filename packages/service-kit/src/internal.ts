@@ -50,7 +50,6 @@ export {
 } from './steps/step-errors.ts';
 export { uniqueKeyOf } from './steps/unique-key.ts';
 export { markInUse } from './volumes/directories-in-use.ts';
-export type { TableSource } from './volumes/locked-table.ts';
 export { readOrigin, restoreOf } from './volumes/origin.ts';
 export { mustHaveOwnDirectory } from './volumes/own-directory.ts';
 export { type SnapshotLayout, SnapshotLog } from './volumes/snapshot-log.ts';

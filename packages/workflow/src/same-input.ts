@@ -1,19 +1,12 @@
 /** Tells a repeated `begin` from one that reuses the id of another run. */
 
-import type { askOrStage } from '@troupe/entity/internal';
+import type { RepeatChecks, StoredEntity } from '@troupe/entity/internal';
 import { isSameInput } from '@troupe/service-kit/internal';
 import { nameOf, workflowError } from './errors.ts';
 import { payloadOf, type Turn } from './history.ts';
 import { INPUT_KEY, readValues, turnKey } from './items.ts';
 import { encode } from './limits.ts';
 import type { RunState } from './run-state.ts';
-
-/** A run, in its entity or in the store. */
-interface SavedRun {
-  readonly state: unknown;
-  /** Returns the next page of the items with a prefix. */
-  range(prefix: string, after?: string): Promise<[key: string, value: unknown][]>;
-}
 
 interface Start {
   readonly workflow: string;
@@ -24,7 +17,7 @@ interface Start {
 type Decode = (bytes: Uint8Array) => unknown;
 
 /** Returns the checks of a `begin` for which no host is running. */
-export const repeatChecks = (start: Start, decode: Decode): Parameters<typeof askOrStage>[4] => ({
+export const repeatChecks = (start: Start, decode: Decode): RepeatChecks => ({
   saved: (run) => mustHaveInput(start, run, decode),
   staged: (earlier) => mustBeSameInput(start, (earlier as Pick<Start, 'input'>).input, decode),
 });
@@ -40,7 +33,7 @@ export const idConflict = (workflow: string, id: string, reason: string): Error 
  *
  * @throws (rejects) TROUPE_WORKFLOW_ID_CONFLICT if the run has begun with another input
  */
-export async function mustHaveInput(start: Start, run: SavedRun, decode: Decode): Promise<boolean> {
+export async function mustHaveInput(start: Start, run: StoredEntity, decode: Decode): Promise<boolean> {
   const { turns, generation } = run.state as RunState;
   if (turns === 0) return false;
   const read = async (key: string): Promise<unknown> =>

@@ -1,6 +1,6 @@
 /** The reference implementation of one queue or subscription, with its leases. All times are in queue time. */
 import type { MessageState, Subscription } from '@troupe/queue';
-import { DELIVERIES_MAX, type Exchange, MOVES_MAX, type Outcome } from '@troupe/queue/internal';
+import { DELIVERIES_MAX, type Exchange, MOVES_MAX, type Outcome } from '../../../packages/queue/src/lanes/dispatch.ts';
 
 export const SUSPECT_DELAY = 3_000;
 export const SUSPECT_CRASHES = 2;

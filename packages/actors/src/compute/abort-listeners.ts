@@ -1,8 +1,8 @@
-/** Lets many tasks share a signal. Adding a listener to a signal takes time in proportion to those that it has. */
+/** Lets many tasks and calls share a signal. Adding a listener to a signal takes time in proportion to those that it has. */
 
 const listenersOf = new WeakMap<AbortSignal, Set<() => void>>();
 
-/** Calls `listener` when `signal` aborts, unless the returned function was called first. */
+/** Calls `listener` when `signal` aborts later, unless the returned function was called first. */
 export function onAbort(signal: AbortSignal, listener: () => void): () => void {
   const listeners = listenersOf.get(signal) ?? new Set();
   if (listeners.size === 0) {

@@ -118,3 +118,19 @@ export class Timers {
     }
   }
 }
+
+/** Resolves when `work` settles or the time is up. It never rejects. */
+export function within(
+  { timers }: { readonly timers: Timers },
+  timeout: Milliseconds,
+  work: Promise<unknown>,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = timeout === Number.POSITIVE_INFINITY ? undefined : timers.after(timeout, resolve);
+    const settle = (): void => {
+      timers.cancel(timer);
+      resolve();
+    };
+    work.then(settle, settle);
+  });
+}

@@ -11,6 +11,7 @@ import { optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { KernelListener } from '../kernel/extension.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import { within } from '../kernel/timers.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, measure, text } from '../nodes/control-check.ts';
@@ -126,7 +127,7 @@ export class Scaling implements KernelListener {
       const node = nodes.indexOf(name);
       if (node === MAIN_NODE) throw optionInvalid('the node to remove', 'a worker node', name);
       // Let a restart finish, so that messages that are waiting for it are delivered.
-      await this.within(timeout, nodes.whenUp(node));
+      await within(this.kernel, timeout, nodes.whenUp(node));
       for (const listener of this.kernel.events.of('beforeStop')) await listener.beforeStop(node, timeout);
       if (nodes.isGone(node)) return;
       this.leaving = node;
@@ -136,7 +137,7 @@ export class Scaling implements KernelListener {
         this.leaving = undefined;
       }
       const known = nodes.othersUp().map((other) => this.channel.call(other, { op: 'node-gone', node }));
-      await this.within(timeout + GRACE, Promise.allSettled(known));
+      await within(this.kernel, timeout + GRACE, Promise.allSettled(known));
     });
   }
 
@@ -156,6 +157,7 @@ export class Scaling implements KernelListener {
     return done;
   }
 
+  /** Each step has a time limit, because a node that fails or hangs must not prevent the removal. */
   private async drain(node: number, timeout: Milliseconds): Promise<void> {
     const { nodes, timers } = this.kernel;
     const closeLanes = (): Promise<unknown> =>
@@ -163,12 +165,12 @@ export class Scaling implements KernelListener {
         [MAIN_NODE, ...nodes.othersUp()].map((to) => this.channel.call(to, { op: 'node-leaving', node })),
       );
     const until = timers.now() + timeout;
-    await this.within(timeout, closeLanes());
+    await within(this.kernel, timeout, closeLanes());
     const wait = Math.max(0, until - timers.now());
-    await this.within(wait + timeout + GRACE, this.channel.call(node, { op: 'node-drain', wait, timeout }));
+    await within(this.kernel, wait + timeout + GRACE, this.channel.call(node, { op: 'node-drain', wait, timeout }));
     // A full mailbox may have blocked a lane until now.
-    await this.within(timeout + GRACE, closeLanes());
-    await this.within(timeout + GRACE, this.channel.call(node, { op: 'node-flush' }));
+    await within(this.kernel, timeout + GRACE, closeLanes());
+    await within(this.kernel, timeout + GRACE, this.channel.call(node, { op: 'node-flush' }));
   }
 
   private async drainHere(wait: Milliseconds, timeout: Milliseconds): Promise<void> {
@@ -185,18 +187,5 @@ export class Scaling implements KernelListener {
     const { timers } = this.kernel;
     const end = timers.now() + time;
     while (!holds() && timers.now() < end) await new Promise<void>((resolve) => timers.after(POLL, resolve));
-  }
-
-  /** Resolves when `work` settles or the time is up. A node that fails or hangs must not prevent the removal. */
-  private within(time: Milliseconds, work: Promise<unknown>): Promise<void> {
-    const { timers } = this.kernel;
-    return new Promise((resolve) => {
-      const timer = time === Number.POSITIVE_INFINITY ? undefined : timers.after(time, resolve);
-      const settle = (): void => {
-        timers.cancel(timer);
-        resolve();
-      };
-      work.then(settle, settle);
-    });
   }
 }

@@ -26,17 +26,17 @@ const BACKLOG_WAIT = 1_000;
 /** The items in one page of a saved entity. */
 const SAVED_PAGE = threshold('entity.staged-messages.savedPage', 16, [1, 2, 5]);
 
-/** An entity as it is in the store. */
-interface SavedEntity {
+/** The state and items of an entity, in its activation or in the store. */
+export interface StoredEntity {
   readonly state: unknown;
   /** Returns the next page of the items with a prefix. */
   range(prefix: string, after?: string): Promise<[key: string, value: unknown][]>;
 }
 
 /** Checks that can reject a message because of an earlier one for its entity. */
-interface RepeatChecks {
+export interface RepeatChecks {
   /** Resolves with whether the entity has already applied the message. */
-  saved(entity: SavedEntity): Promise<boolean>;
+  saved(entity: StoredEntity): Promise<boolean>;
   /** @param payload That of a message which is still staged, or in the entity's inbox. */
   staged(payload: unknown): void;
 }
@@ -159,7 +159,7 @@ async function checkRecord(kernel: BareKernel, tell: Tell, checks: RepeatChecks)
   const { type, key, kind } = tell;
   const { coordinator } = routerFor(kernel, type);
   const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, namespaceOf(type), bytes);
-  const range: SavedEntity['range'] = async (prefix, after) => {
+  const range: StoredEntity['range'] = async (prefix, after) => {
     const start = after === undefined ? prefix : `${after}\0`;
     const page = { type, key, start, end: `${prefix}\uffff`, limit: SAVED_PAGE.value, bytes: RANGE_BYTES };
     const items = (await coordinator.call(0, { op: 'entity-items', range: page })) as Item[];

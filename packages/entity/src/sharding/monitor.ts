@@ -7,12 +7,11 @@ import type { Invoker } from '../activation/invoker.ts';
 import { nameOf } from '../errors.ts';
 import type { ServiceKind } from '../namespaces.ts';
 import { describeNeed, type Placement } from '../routing/catalogue.ts';
+import { ALL_SHARDS } from '../routing/placement.ts';
 import type { RouteTable } from '../routing/protocol.ts';
 import { type EntityStore, SHARDS } from '../store/entity-store.ts';
 import type { EntityStoreOption } from '../store/open-store.ts';
 import type { Contention } from './contention.ts';
-
-const ALL_SHARDS = Array.from({ length: SHARDS }, (_, shard) => shard);
 
 /** Watches the writes of an open store, by replacing its `save` and `claim`, and adds its checks. */
 export function monitorStore(

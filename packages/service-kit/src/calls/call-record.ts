@@ -5,10 +5,11 @@
  * A record reads no clock and sets no timer unless it is asked to wait, so a batch of calls can share both. Times are
  * milliseconds on any one clock.
  */
+
+import { onAbort } from '@troupe/actors/internal';
 import { type ErrorKind, isTroupeError } from '@troupe/protocol';
 import { nextPause, type PauseRange } from '@troupe/protocol/internal';
 import type { Cancel, Scheduler } from '../client-host.ts';
-import { onAbort } from './abort-listeners.ts';
 import { isLoss, isLostTooOften, LOSSES_MAX } from './losses.ts';
 
 /** Why a caller stopped waiting. It is also the kind of the error, if the call had no effect. */
