@@ -24,6 +24,8 @@ export class RecordLog {
   readonly #store: LogStore;
   readonly #slackBytes: number;
   readonly #slots = new Map<string, Slot>();
+  /** The oldest records of the log, read ahead for cleaning. The first of the log comes last. */
+  #readAhead: Uint8Array[] = [];
   #metaIndex = 0;
   #liveBytes = 0;
   #totalBytes = 0;
@@ -72,7 +74,9 @@ export class RecordLog {
       carriedBytes = 0;
     };
     for (; budget > 0 && oldest < from && this.#totalBytes > 2 * this.#liveBytes + this.#slackBytes; oldest++) {
-      const bytes = store.entries(oldest, oldest + 1)[0] as Uint8Array;
+      // The store copies and verifies a whole block to return even one record.
+      if (this.#readAhead.length === 0) this.#readAhead = store.entries(oldest, from, READ_BYTES.value).toReversed();
+      const bytes = this.#readAhead.pop() as Uint8Array;
       this.#collectLive(decodeRecord(bytes), oldest, carried);
       this.#totalBytes -= bytes.length;
       budget -= bytes.length;

@@ -63,18 +63,28 @@ export function prefetch({ leaves }: MerkleStore, keys: readonly string[]): numb
 
 /** Stores an entry, or removes the key if the entry is `null`. */
 export function setEntry(store: MerkleStore, key: string, entry: Entry | null, keyHash = hashKey(key)): void {
+  replaceEntry(store, key, keyHash, getEntry(store, key, keyHash), entry);
+}
+
+/** Like `setEntry`, for a caller that has just looked up `old`, the key's current entry. */
+export function replaceEntry(
+  store: MerkleStore,
+  key: string,
+  keyHash: number,
+  old: Entry | null,
+  entry: Entry | null,
+): void {
   const index = rangeOf(keyHash, store.leaves.length);
   const partition = Math.floor(index / store.leavesPerPartition);
   const leaf = (store.leaves[index] ??= { hash: 0, entries: new Map() });
-  const old = leaf.entries.get(key);
-  const change = (entry === null ? 0 : hashEntry(keyHash, entry)) - (old === undefined ? 0 : hashEntry(keyHash, old));
+  const change = (entry === null ? 0 : hashEntry(keyHash, entry)) - (old === null ? 0 : hashEntry(keyHash, old));
   leaf.hash = wrap(leaf.hash + change);
   store.roots[partition] = wrap((store.roots[partition] as number) + change);
-  (store.sizes[partition] as number) += Number(entry !== null) - Number(old !== undefined);
+  (store.sizes[partition] as number) += Number(entry !== null) - Number(old !== null);
   if (entry !== null) store.bytes += KEY_OVERHEAD_BYTES + entryBytes(key, entry);
-  if (old !== undefined) store.bytes -= KEY_OVERHEAD_BYTES + entryBytes(key, old);
+  if (old !== null) store.bytes -= KEY_OVERHEAD_BYTES + entryBytes(key, old);
   if (entry !== null && isTombstone(entry)) store.tombstones.add(key);
-  else if (old !== undefined && isTombstone(old)) store.tombstones.delete(key);
+  else if (old !== null && isTombstone(old)) store.tombstones.delete(key);
   const expiresAt = entry === null ? undefined : expiryOf(entry);
   if (expiresAt !== undefined) store.expiries.set(index, Math.min(expiresAt, store.expiries.get(index) ?? expiresAt));
   if (entry !== null) leaf.entries.set(key, entry);

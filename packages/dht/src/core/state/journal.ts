@@ -8,7 +8,7 @@ import { hashKey } from '@troupe/hash-ring';
 import type { NodeId, RequestId } from '@troupe/protocol';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { covers, type Entry, isTombstone, mergeEntries } from '../data/entry.ts';
-import { getEntry, setEntry } from '../data/merkle-store.ts';
+import { getEntry, replaceEntry, setEntry } from '../data/merkle-store.ts';
 import { type Body, type DhtMessage, MESSAGE_VERSION } from '../messages/messages.ts';
 import type { DhtReply } from '../messages/requests.ts';
 import type { Changes, DhtState, Held, Step } from './state.ts';
@@ -34,8 +34,8 @@ export function mergeKey(
   const ours = getEntry(state.store, key, hash);
   const merged = merge(ours, entry);
   if (merged === ours || (ours === null && isPurged(state, key, entry))) return false;
-  setEntry(state.store, key, merged, hash);
-  state.accessed?.changed.push(key);
+  replaceEntry(state.store, key, hash, ours, merged);
+  state.accessed?.changed.push({ key, hash, entry: merged });
   state.hasChanged = true;
   if (state.settings.durable) state.journal.open.keys.add(key);
   return true;
@@ -47,8 +47,9 @@ export function isPurged({ purged }: DhtState, key: string, entry: Entry): boole
 }
 
 export function removeKey(state: DhtState, key: string): void {
-  setEntry(state.store, key, null);
-  state.accessed?.changed.push(key);
+  const hash = hashKey(key);
+  setEntry(state.store, key, null, hash);
+  state.accessed?.changed.push({ key, hash, entry: null });
   // The actor's count is gone with the entry. If it restarted at 1, a tombstone elsewhere would cover the next write.
   state.actors.delete(key);
   if (state.settings.durable) state.journal.open.keys.add(key);

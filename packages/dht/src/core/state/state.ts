@@ -93,7 +93,8 @@ export interface DhtState {
 
 /** The keys that one step has changed, and those that it has read for a client. */
 export interface AccessedKeys {
-  readonly changed: string[];
+  /** In the order of the changes. A `null` entry is a removal. */
+  readonly changed: { readonly key: string; readonly hash: number; readonly entry: Entry | null }[];
   fetched: readonly string[];
 }
 

@@ -93,7 +93,7 @@ function update(table: TableWriter, state: DhtState, { changed, fetched }: Acces
   const epoch = servedEpoch(state);
   if (epoch !== table.epoch) return table.clear(epoch);
   if (epoch === NOT_SERVING) return;
-  for (const key of changed) publish(table, state, key, hashKey(key));
+  for (const { key, hash, entry } of changed) table.set(key, hash, entry as Register | null, state.clock);
   for (const key of fetched) {
     const hash = hashKey(key);
     if (!table.has(key, hash)) publish(table, state, key, hash);
