@@ -1,7 +1,11 @@
-/** Redis with two replicas, through ioredis. A put counts only if a replica acknowledged it, a get only if it returned the value. */
+/**
+ * Redis through ioredis. In memory it has two replicas, and a put counts only if one of them acknowledged it. On disk it is a
+ * single server that syncs before it replies. A get counts only if it returned the value.
+ */
 import type { Redis } from 'ioredis';
 import type { Bench } from '../harness/outcome.ts';
 import { redisVersion, startRedis } from '../peers/redis/cluster.ts';
+import { startSingleRedis } from '../peers/redis/single.ts';
 import { CLIENTS, clientsBench, KEYS, VALUE } from '../workloads/dht.ts';
 import type { Subject } from './subject.ts';
 
@@ -9,11 +13,12 @@ export const subjects: readonly Subject[] = [
   {
     name: 'redis',
     kind: 'peer',
-    note: `Redis ${redisVersion() ?? ''}: primary-replica, not a quorum store, in three processes behind loopback sockets; one ioredis connection to the primary for each client; a put is SET pipelined with WAIT 1, a get reads the primary alone`,
+    note: `Redis ${redisVersion() ?? ''}: primary-replica, not a quorum store, in three processes behind loopback sockets; one ioredis connection to the primary for each client; a put is SET pipelined with WAIT 1, a get reads the primary alone; in put-durable-64, one server with appendfsync always and no replicas, and a put is SET`,
     unavailable: () => (redisVersion() === undefined ? '`redis-server` is not on the PATH' : undefined),
     suites: {
       dht: {
         'put-64': () => bench('put-64', put),
+        'put-durable-64': durable,
         'get-64': () => bench('get-64', get),
         'get-1': () => bench('get-1', get, 1),
       },
@@ -39,5 +44,20 @@ async function bench(
   return {
     ...clientsBench(name, (key, client) => operation(connections[client] as Redis, key), clients),
     close: () => cluster.close(),
+  };
+}
+
+async function durable(): Promise<Bench> {
+  const server = await startSingleRedis(['--appendonly', 'yes', '--appendfsync', 'always']);
+  const connections = Array.from({ length: CLIENTS }, () => server.client.duplicate());
+  await Promise.all(KEYS.map((key) => server.client.set(key, VALUE)));
+  const set = async (key: string, client: number): Promise<boolean> =>
+    (await connections[client]?.set(key, VALUE)) === 'OK';
+  return {
+    ...clientsBench('put-durable-64', set),
+    close() {
+      for (const connection of connections) connection.disconnect();
+      return server.close();
+    },
   };
 }

@@ -1,17 +1,25 @@
 /** Troupe's DHT with default settings: five members on worker threads, and the clients on the calling thread. */
+import { pickThresholds } from '@troupe/protocol/internal';
 import { createSystem } from 'troupe';
 import { type DhtStore, type StartOptions, start } from 'troupe/dht';
 import type { Bench } from '../harness/outcome.ts';
 import { clientsBench, KEYS, REBALANCED_KEYS, VALUE } from '../workloads/dht.ts';
+import { scratch } from '../workloads/storage.ts';
 import type { Prepare } from './subject.ts';
 
 export const dht: Readonly<Record<string, Prepare>> = {
   'put-64': () => steady('put-64', put, {}),
+  'put-durable-64': durable,
   'get-64': () => steady('get-64', get, {}),
   'get-1': () => steady('get-1', get, {}, 1),
   'put-strong-64': () => steady('put-strong-64', put, { level: 'strong' }),
   'get-strong-64': () => steady('get-strong-64', get, { level: 'strong' }),
   'put-rebalancing-64': rebalancing,
+};
+
+export const dhtByMessage: Readonly<Record<string, Prepare>> = {
+  'get-64': () => byMessage('get-64'),
+  'get-1': () => byMessage('get-1', 1),
 };
 
 type Store = DhtStore<string>;
@@ -20,6 +28,8 @@ type Settings = Omit<StartOptions<string>, 'nodes'>;
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const SPARE = 'n6';
 const LOADED_AT_ONCE = 1_000;
+/** The number of gets after which a client begins to read shared memory. */
+const SHARING_THRESHOLD = 'dht.shared-reads.readsBeforeSharing';
 
 /** `put` resolves only after W replicas have acknowledged it. */
 const put = (store: Store, key: string): Promise<boolean> => store.put(key, VALUE).then(() => true);
@@ -39,6 +49,24 @@ async function loaded(settings: Settings, keys: number, spareNodes: readonly str
 async function steady(name: string, operation: typeof put, settings: Settings, clients?: number): Promise<Bench> {
   const { store, close } = await loaded(settings, KEYS.length);
   return { ...clientsBench(name, (key) => operation(store, key), clients), close };
+}
+
+async function durable(): Promise<Bench> {
+  const { folder, remove } = scratch();
+  const { store, close } = await loaded({ storage: { directory: folder } }, KEYS.length);
+  return { ...clientsBench('put-durable-64', (key) => put(store, key)), close: () => close().finally(remove) };
+}
+
+/** No option turns off the reads from shared memory, so this raises their threshold as a simulation would. */
+function byMessage(name: string, clients?: number): Promise<Bench> {
+  const declared = new Set<string>();
+  pickThresholds((threshold) => {
+    declared.add(threshold);
+    return threshold === SHARING_THRESHOLD ? Number.POSITIVE_INFINITY : undefined;
+  });
+  if (!declared.has(SHARING_THRESHOLD))
+    throw new Error(`Cannot turn off reads from shared memory: the threshold ${SHARING_THRESHOLD} does not exist.`);
+  return steady(name, get, {}, clients);
 }
 
 async function rebalancing(): Promise<Bench> {

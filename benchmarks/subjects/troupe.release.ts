@@ -21,7 +21,7 @@ export const subjects: readonly Subject[] = [
     note: `release ${VERSION}, with the same settings as troupe`,
     unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
     preload: () => runtimeOf(releaseRoot()),
-    suites: { dht: only(dht, 'put-64') },
+    suites: { dht: only(dht, 'put-64', 'put-durable-64') },
   },
 ];
 

@@ -7,7 +7,7 @@ import { clocks } from './troupe.clocks.ts';
 import { cluster } from './troupe.cluster.ts';
 import { codec, copy } from './troupe.codec.ts';
 import { commit } from './troupe.commit.ts';
-import { dht } from './troupe.dht.ts';
+import { dht, dhtByMessage } from './troupe.dht.ts';
 import { emptyEntities, entities, noTellEntities, webEntities } from './troupe.entities.ts';
 import { explorer } from './troupe.explore.ts';
 import { hashRing } from './troupe.hash-ring.ts';
@@ -117,6 +117,12 @@ export const subjects: readonly Subject[] = [
     ...installed,
     note: 'with an inspector whose overview is requested four times a second; the page requests it once a second',
     suites: { threads: inspected },
+  },
+  {
+    name: 'troupe:messages',
+    ...installed,
+    note: 'every get goes to the replicas by message, instead of reading their tables in shared memory',
+    suites: { dht: dhtByMessage },
   },
   {
     name: 'troupe:2',

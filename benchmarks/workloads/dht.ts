@@ -16,10 +16,12 @@ export const REBALANCED_KEYS = 100_000;
 const WARM_OPERATIONS = 600_000;
 const SETTLING_OPERATIONS = 10_000;
 
-const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members in memory`;
+const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members`;
 
 /** With one client, every operation wakes a thread, so far fewer fit in the same time. */
 const SEQUENTIAL_SHARE = 1 / 25;
+/** Members clean their logs from about 100,000 puts on. The warm-up takes twice as many, so every sample includes cleaning. */
+const DURABLE_SHARE = 1 / 3;
 
 function workload(name: string, unit: string, about: string, share = 1): Workload {
   const results = [rate(name, unit), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')];
@@ -28,8 +30,14 @@ function workload(name: string, unit: string, about: string, share = 1): Workloa
 
 /** A replicated key-value store. Every workload reports throughput and latency percentiles. */
 export const DHT: readonly Workload[] = [
-  workload('put-64', 'puts/s', `Puts acknowledged by two of three replicas: ${SETUP}.`),
-  workload('get-64', 'gets/s', `Gets answered by two of three replicas: ${SETUP}.`),
+  workload('put-64', 'puts/s', `Puts acknowledged by two of three replicas: ${SETUP} in memory.`),
+  workload(
+    'put-durable-64',
+    'puts/s',
+    `Puts synced to disk by two of three replicas, while their logs are cleaned: ${SETUP}.`,
+    DURABLE_SHARE,
+  ),
+  workload('get-64', 'gets/s', `Gets answered by two of three replicas: ${SETUP} in memory.`),
   workload('get-1', 'gets/s', 'The gets of get-64 from one client, one at a time.', SEQUENTIAL_SHARE),
   workload('put-strong-64', 'puts/s', 'The puts of put-64 at the strong level, which go through Raft.'),
   workload('get-strong-64', 'gets/s', 'The gets of get-64 at the strong level, which are linearizable.'),
