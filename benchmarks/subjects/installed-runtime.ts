@@ -21,9 +21,15 @@ export function runtimeOf(root: string): string {
   return preload;
 }
 
-/** Builds the main entry point of the self-contained `troupe` package, and installs it in a project's folder. */
-export function installStandalone(project: string): void {
-  execFileSync(process.execPath, [join(ROOT, INSTALLER), '--standalone', project]);
+/**
+ * Builds the main entry point of the self-contained `troupe` package, and installs it in a project's folder.
+ *
+ * @param options.service Another entry point to build, such as `raft`.
+ * @param options.root The workspace to build, if it is not this one.
+ */
+export function installStandalone(project: string, options: { service?: string; root?: string } = {}): void {
+  const flags = Object.entries(options).map(([name, value]) => `--${name}=${value}`);
+  execFileSync(process.execPath, [join(ROOT, INSTALLER), '--standalone', ...flags, project]);
 }
 
 function install(root: string): string {

@@ -8,6 +8,7 @@ import { extract, hasCommit } from '@troupe/test/releases';
 import { runtimeOf } from './installed-runtime.ts';
 import type { Prepare, Subject } from './subject.ts';
 import { dht } from './troupe.dht.ts';
+import { firstPut } from './troupe.raft.first-put.ts';
 
 const VERSION = '0.5.0';
 const COMMIT = 'e4ddd791';
@@ -21,7 +22,7 @@ export const subjects: readonly Subject[] = [
     note: `release ${VERSION}, with the same settings as troupe`,
     unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
     preload: () => runtimeOf(releaseRoot()),
-    suites: { dht: only(dht, 'put-64', 'put-durable-64') },
+    suites: { raft: { 'first-put': () => firstPut(releaseRoot()) }, dht: only(dht, 'put-64', 'put-durable-64') },
   },
 ];
 

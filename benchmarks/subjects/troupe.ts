@@ -21,6 +21,7 @@ import { parties } from './troupe.pbft.parties.ts';
 import { pbft } from './troupe.pbft.ts';
 import { jobsInProcesses } from './troupe.queue.processes.ts';
 import { postgresJobs, queue } from './troupe.queue.ts';
+import { firstPut } from './troupe.raft.first-put.ts';
 import { raft } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
 import { savina, savinaWithAsks } from './troupe.savina.ts';
@@ -52,7 +53,7 @@ export const subjects: readonly Subject[] = [
       clocks,
       snapshot,
       storage,
-      raft,
+      raft: { ...raft, 'first-put': () => firstPut() },
       membership,
       'hash-ring': hashRing,
       dht,

@@ -18,21 +18,37 @@ export interface FirstReply {
 
 const REPLIED = '\nfunction replied(echo) { console.log(JSON.stringify({ echo, milliseconds: performance.now() })); }';
 
-/** The program runs once before the samples, as it would have on a user's machine. */
-export async function firstReply({ files, install }: FirstReply): Promise<Bench> {
+/**
+ * The program runs once before the samples, as it would have on a user's machine.
+ *
+ * @param name The name of the result.
+ */
+export async function firstReply({ files, install }: FirstReply, name: string = 'first-reply'): Promise<Bench> {
   mkdirSync(PROJECTS, { recursive: true });
   const project = mkdtempSync(join(PROJECTS, 'first-reply-'));
-  for (const [name, text] of Object.entries({ ...files, 'package.json': '{ "type": "module" }' }))
-    writeFileSync(join(project, name), name === 'main.js' ? text + REPLIED : text);
+  const stopping = new AbortController();
+  const close = (): void => {
+    stopping.abort();
+    rmSync(project, { recursive: true, force: true, maxRetries: 3 });
+  };
+  // An interrupted job exits without closing its workload.
+  process.once('exit', close);
+  for (const [file, text] of Object.entries({ ...files, 'package.json': '{ "type": "module" }' }))
+    writeFileSync(join(project, file), file === 'main.js' ? text + REPLIED : text);
   install?.(project);
   // A user's process has none of the harness's flags, and no compile cache unless a library enables it.
   const { NODE_COMPILE_CACHE: _cache, NODE_OPTIONS: _options, ...env } = process.env;
   const run = async () => {
-    const options = { cwd: project, env: { ...env, TMPDIR: project } };
+    const options = {
+      cwd: project,
+      env: { ...env, TMPDIR: project },
+      signal: stopping.signal,
+      killSignal: 'SIGKILL',
+    } as const;
     const { stdout } = await promisify(execFile)(process.execPath, ['main.js'], options);
     const { echo, milliseconds } = JSON.parse(stdout) as { echo: unknown; milliseconds: number };
-    return { sent: 1, handled: echo === 7 ? 1 : 0, milliseconds, figures: { 'first-reply': milliseconds } };
+    return { sent: 1, handled: echo === 7 ? 1 : 0, milliseconds, figures: { [name]: milliseconds } };
   };
   await run();
-  return { run, close: () => rmSync(project, { recursive: true, force: true }) };
+  return { run, close };
 }

@@ -86,6 +86,14 @@ export const RAFT: readonly Workload[] = [
     isDraw: true,
   },
   {
+    name: 'first-put',
+    about:
+      'The time from the start of a process that imports the package until a new group in memory has acknowledged a put, and a get has confirmed it.',
+    results: [cost('first-put', 'ms')],
+    count: 1,
+    fixed: true,
+  },
+  {
     name: 'idle-groups',
     about: `The CPU use and message rate of ${GROUPS} idle groups on three nodes, with a heartbeat every ${IDLE_HEARTBEAT_MILLISECONDS} ms.`,
     results: [cost('idle-groups', '% of a core'), cost('idle-groups-messages', 'messages/s')],

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { type Package, readJson } from '../workspace.ts';
 import { packFolders, type Staged } from './build.ts';
+import { withDependencies } from './standalone.ts';
 
 const PROTOCOLS = ['raft', 'pbft', 'snapshot', 'dht'];
 
@@ -30,10 +31,7 @@ export function writeProtocolFolders(separate: ReadonlyMap<Package, Staged>, out
 
 function neededBy(protocols: readonly string[], packages: readonly Package[]): Package[] {
   // A program also needs `createSystem`.
-  const needed = new Set(packages.filter(({ id }) => id === 'threads' || protocols.includes(id)));
-  for (const { manifest } of needed)
-    for (const other of packages) if (manifest.dependencies?.[other.manifest.name]) needed.add(other);
-  return [...needed];
+  return withDependencies(['threads', ...protocols], packages);
 }
 
 function withoutSiblings(staged: Staged, folder: string): Staged {

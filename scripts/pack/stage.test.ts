@@ -60,6 +60,34 @@ describe('staging', () => {
     expect((await import(worker.href)).name).toBe('Part');
   });
 
+  it('joins the modules of a service, which keep their URLs and share their state', async () => {
+    const exports = { '.': './src/index.ts', './service': './src/service/index.ts' };
+    const sources = {
+      index: "export { state } from './state.ts';",
+      state: 'export const state: string[] = [];',
+      'service/index': "export { state } from '../state.ts';\nexport { url } from './deep/actor.ts';",
+      'service/deep/actor': `
+        import { state } from '../../state.ts';
+        const define = (meta: ImportMeta) => meta.url;
+        state.push('import.meta');
+        export const url = define(import.meta);`,
+    };
+    const folder = 'packages/raft';
+    const manifest = { name: '@troupe/raft', version: '0.1.0', exports };
+    write({ [`${folder}/README.md`]: '', [`${folder}/package.json`]: JSON.stringify(manifest) });
+    for (const [name, text] of Object.entries(sources))
+      write({ [`${folder}/src/${name}.ts`]: text, [`${folder}/dist/${name}.d.ts`]: '' });
+    const raft = readPackages(root).find(({ id }) => id === 'raft') as Package;
+    expect(await stage(raft, join(root, 'out'), root)).not.toContain('dist/state.js');
+    const core = await import(join(root, 'out/dist/index.js'));
+    expect(core.state).toEqual([]);
+    const service = await import(join(root, 'out/dist/service/index.js'));
+    expect(Object.keys(service).sort()).toEqual(['state', 'url']);
+    expect(service.url).toMatch(/out\/dist\/service\/deep\/actor\.js$/);
+    expect((await import(service.url)).url).toBe(service.url);
+    expect(core.state).toEqual(['import.meta']);
+  });
+
   it('replaces relative links in a README with their paths, unless the manifest names a repository', async () => {
     const code = '`on[kind](state)`\n```ts\non[kind](state);\n```\n[here](#a) [there](https://example.org)';
     const linked = `[\`@troupe/b\`](../b) and [the\nrest](../../docs/rest.md#b) ${code}`;

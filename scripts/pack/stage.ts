@@ -1,6 +1,6 @@
 /**
  * Lays out what a package publishes: its rewritten manifest, README, licence, and the built counterpart of every module
- * that ships; those of the runtime are joined. It starts from the sources, so that neither test material nor what an older
+ * that ships; those of the runtime and the services are joined. It starts from the sources, so that neither test material nor what an older
  * build left gets in.
  */
 import { copyFileSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,7 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { copyManual, listManual, relink } from '../manual.ts';
 import { readModuleFacts } from '../module-facts.ts';
 import { isTestMaterial, type Package, ROOT } from '../workspace.ts';
-import { joinModules, RUNTIME } from './join.ts';
+import { JOINED, joinModules } from './join.ts';
 import { builtPath, publishManifest } from './publish-manifest.ts';
 
 /** This module builds the inspector's page. What ships is its result. */
@@ -40,7 +40,7 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
   // Rules for users' linters and the templates of `troupe init` ship as they are.
   for (const path of globSync(['lint/*', 'templates/*/*'], { cwd: source }))
     write(path.replaceAll(sep, '/'), readFileSync(join(source, path)));
-  const isJoined = RUNTIME.has(pack.id);
+  const isJoined = JOINED.has(pack.id);
   const joined = isJoined ? await joinModules(pack, root) : [];
   for (const { path, text } of joined) write(path, finish(path, text));
   for (const { path } of pack.sources.filter((module) => !isTestMaterial(module.path))) {

@@ -74,6 +74,14 @@ export function standaloneManifest(
   };
 }
 
+/** Returns the packages with these ids, and the packages that they depend on, directly or not. */
+export function withDependencies(ids: readonly string[], packages: readonly Package[]): Package[] {
+  const needed = new Set(packages.filter(({ id }) => ids.includes(id)));
+  for (const { manifest } of needed)
+    for (const other of packages) if (manifest.dependencies?.[other.manifest.name]) needed.add(other);
+  return [...needed];
+}
+
 /** Merges a field of all manifests, leaving out Troupe's own packages. */
 export function merged(packages: readonly Package[], field: string): Record<string, unknown> {
   const own = new Set(packages.map(({ manifest }) => manifest.name));
