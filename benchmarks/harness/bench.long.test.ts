@@ -1,6 +1,9 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
+import { createInterface } from 'node:readline';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { testDirectory } from '@troupe/test/directories';
 import { describe, expect, test } from 'vitest';
@@ -57,6 +60,12 @@ describe('a run', () => {
     const { made, out } = world([honest]);
     expect(await bench(['local', '--quick'], made)).toBe(0);
     expect(out()).toContain('counting (messages/s)  honest');
+  });
+
+  test('prints an estimate of the time, and then its progress, apart from the results', async () => {
+    const { made, err } = world([honest]);
+    await bench(['local'], made);
+    expect(err()).toMatch(/^Estimated time: about \d+ s, for 1 workload\.\n\[1\/1\] \d+ s: local counting honest$/);
   });
 
   test('warns about results affected by stderr output or CPU steal time', async () => {
@@ -160,6 +169,21 @@ describe('the command', () => {
     expect(document.results).toHaveLength(1);
     expect(document.results[0]).toMatchObject({ suite: 'local', workload: 'ping-pong', subject: 'limit:array-queue' });
     expect(document.results[0]!.median).toBeGreaterThan(0);
+  });
+
+  test.for([
+    ['SIGINT', 130],
+    ['SIGTERM', 143],
+  ] as const)('keeps the finished workloads after %s', async ([signal, code]) => {
+    const file = temporaryFile();
+    const argv = ['local', '--quick', '--subject', 'limit:array-queue', '--json', file];
+    const child = spawn(process.execPath, [path.join(import.meta.dirname, '..', 'run.ts'), ...argv]);
+    const [closed, printed] = [once(child, 'close'), text(child.stdout)];
+    for await (const line of createInterface(child.stderr)) if (line.startsWith('[2/')) child.kill(signal);
+    expect(await closed).toEqual([code, null]);
+    expect(await printed).toMatch(/ping-pong .* limit:array-queue/);
+    expect(await printed).not.toContain('FAILED');
+    expect((JSON.parse(readFileSync(file, 'utf8')) as Document).results[0]).toMatchObject({ workload: 'ping-pong' });
   });
 
   test('measures subjects that alternate', async () => {

@@ -1,13 +1,17 @@
 /**
  * Runs the benchmarks: parses options, runs the child processes one at a time, and writes the tables and the JSON file.
- * A failing subject is reported and sets the exit code to 1, but does not stop the others.
+ * A failing subject is reported and sets the exit code to 1, but does not stop the others. SIGINT and SIGTERM
+ * stop the current workload, and the finished ones are still reported.
  */
 import { closeSync, existsSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { constants } from 'node:os';
 import { loadSubjects } from '../subjects/registry.ts';
 import type { Subject } from '../subjects/subject.ts';
 import { SUITES } from '../workloads/suites.ts';
+import { estimate } from './estimate.ts';
+import { watchInterrupt } from './interrupt.ts';
 import { describeMachine } from './machine.ts';
-import { type Effort, FULL, figure, quickEffort, SMOKE } from './measure.ts';
+import { type Effort, effortOf, figure } from './measure.ts';
 import { type Options, parseOptions, USAGE } from './options.ts';
 import { heats, type Job, plan } from './plan.ts';
 import { Progress } from './progress.ts';
@@ -20,7 +24,7 @@ import { Turns } from './turns.ts';
 /** The external dependencies of a run, which tests replace. */
 export interface World {
   readonly load: typeof loadSubjects;
-  readonly run: (job: Job, effort: Effort, turns: Turns) => Promise<JobResult>;
+  readonly run: (job: Job, effort: Effort, turns: Turns, signal: AbortSignal) => Promise<JobResult>;
   readonly print: (text: string) => void;
   readonly warn: (text: string) => void;
 }
@@ -29,7 +33,12 @@ const LINE_CHARACTERS_MAX = 160;
 /** The fraction of steal time above which a warning is printed. Less is normal on a shared machine. */
 const STOLEN_MAX = 0.05;
 
-const WORLD: World = { load: loadSubjects, run: runJob, print: console.log, warn: console.error };
+const WORLD: World = {
+  load: loadSubjects,
+  run: (job, effort, turns, signal) => runJob(job, effort, turns, undefined, signal),
+  print: console.log,
+  warn: console.error,
+};
 
 /** Returns the exit code. */
 export async function bench(argv: readonly string[], world: World = WORLD): Promise<number> {
@@ -51,7 +60,9 @@ export async function bench(argv: readonly string[], world: World = WORLD): Prom
   if (options.list) return succeedWith(listing(options, subjects), world);
   const unwritable = options.json === undefined ? undefined : whyNotWritable(options.json);
   if (unwritable !== undefined) return usageError(unwritable, world);
-  const failed = await measureAll(jobs, options, subjects, world);
+  using interrupt = watchInterrupt();
+  const failed = await measureAll(jobs, options, subjects, world, interrupt.signal);
+  if (interrupt.signal.aborted) return 128 + constants.signals[interrupt.signal.reason as NodeJS.Signals];
   return failed + broken.length === 0 ? 0 : 1;
 }
 
@@ -60,6 +71,7 @@ async function measureAll(
   options: Options,
   subjects: readonly Subject[],
   world: World,
+  signal: AbortSignal,
 ): Promise<number> {
   const machine = describeMachine(options.quick);
   const findings: Findings = { results: [], failures: [], warnings: [] };
@@ -68,32 +80,40 @@ async function measureAll(
     return reason === undefined ? [] : [{ subject, reason }];
   });
   const runnable = jobs.filter((job) => !skipped.some(({ subject }) => subject === job.subject));
-  const progress = new Progress(heats(runnable).length);
+  const progress = new Progress(heats(runnable).length, world.warn);
+  const save = (): void => {
+    if (options.json !== undefined)
+      writeFileSync(options.json, `${JSON.stringify(toDocument(machine, findings.results), null, 2)}\n`);
+  };
   const { cpu, cores, os, node, erl } = machine;
+  world.warn(estimate(runnable, options));
   world.print(`${cpu}, ${cores} cores, ${os}, node ${node}, OTP ${erl ?? 'none'}`);
   for (const suite of options.suites) {
     const all = runnable.filter((candidate) => candidate.suite === suite);
-    if (options.headline && all.length === 0) continue;
+    if (signal.aborted || (options.headline && all.length === 0)) continue;
     const started = performance.now();
-    let effort = FULL;
     for (const heat of heats(all)) {
       const [job] = heat;
-      const done = all.indexOf(job);
       progress.show(`${suite} ${job.workload.name} ${heat.map(({ subject }) => subject.name).join(', ')}`);
-      // Change the effort only between workloads, so that subjects that are compared get the same.
-      if (options.quick && job.workload !== all[done - 1]?.workload)
-        effort = options.smoke ? SMOKE : quickEffort((done + 1) / all.length, performance.now() - started);
+      // The subjects of a workload are compared, so they get the same effort.
+      const effort = effortOf(options, (all.indexOf(job) + 1) / all.length, performance.now() - started);
       const turns = new Turns();
-      await Promise.all(heat.map((each) => measureOne(each, world.run(each, effort, turns), findings)));
+      const found: Findings = { results: [], failures: [], warnings: [] };
+      await Promise.all(heat.map((each) => measureOne(each, world.run(each, effort, turns, signal), found)));
+      if (signal.aborted) break;
+      findings.results.push(...found.results);
+      findings.failures.push(...found.failures);
+      findings.warnings.push(...found.warnings);
+      // Write after each workload, so that a run that is killed keeps its results too.
+      save();
     }
     progress.clear();
     world.print(`\n${suiteTable(suite, findings.results, subjects, process.stdout.isTTY)}`);
     world.print(notes(suite, findings, subjects));
-    // Write after each suite, so that an interrupted run keeps its results.
-    if (options.json !== undefined)
-      writeFileSync(options.json, `${JSON.stringify(toDocument(machine, findings.results), null, 2)}\n`);
   }
   for (const { subject, reason } of skipped) world.print(`SKIPPED ${subject.name}: ${reason}`);
+  if (signal.aborted) world.warn(`Interrupted by ${signal.reason}. Only the finished workloads are reported.`);
+  else save();
   return findings.failures.length;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The child process of one job. It prepares and measures the workload, sends one report and exits, even if the subject
- * left something running. It also exits if its parent does.
+ * left something running. It also exits if its parent does, and on SIGINT or SIGTERM.
  */
 import { once } from 'node:events';
 import { loadSubject } from '../subjects/registry.ts';
@@ -48,12 +48,13 @@ function report(result: Report): void {
 }
 
 /** Exiting also stops external peers such as etcd and Erlang, which would otherwise keep running. */
-function orphaned(): void {
+function exit(): void {
   process.exit(1);
 }
 
 process.once('uncaughtException', (error) => report(failed(error)));
-if (process.connected) process.once('disconnect', orphaned);
-else orphaned();
+if (process.connected) process.once('disconnect', exit);
+else exit();
+process.on('SIGINT', exit).on('SIGTERM', exit);
 process.channel?.unref(); // Listening must not keep a process alive that has nothing left to do.
 job().then(report, (error) => report(failed(error)));

@@ -1,4 +1,5 @@
 import type { Result, Workload } from '../workloads/workload.ts';
+import type { Options } from './options.ts';
 import type { Bench, Outcome } from './outcome.ts';
 
 /** How much time a measurement may take: the difference between a quick run and a full one. */
@@ -59,6 +60,16 @@ export const FULL: Effort = {
   draws: 50,
   timeoutMilliseconds: 120_000,
 };
+
+/** Returns the effort that the options ask for. `share` and `milliseconds` are those of `quickEffort`. */
+export function effortOf(
+  { quick, smoke }: Pick<Options, 'quick' | 'smoke'>,
+  share: number,
+  milliseconds: number,
+): Effort {
+  if (smoke) return SMOKE;
+  return quick ? quickEffort(share, milliseconds) : FULL;
+}
 
 /** More than one, so that a subject's deferred work, such as a checkpoint, mostly falls into its own samples. */
 const SAMPLES_PER_TURN = 3;

@@ -34,7 +34,8 @@ Options:
   --list             list suites, workloads and subjects, and measure nothing
   --help             show this text
 
-Exit code: 0 when everything was measured, 1 when a subject failed or lost a message, 2 on a usage error.`;
+Exit code: 0 when everything was measured, 1 when a subject failed or lost a message, 2 on a usage error.
+After SIGINT or SIGTERM, it reports the finished workloads, and the exit code is 130 or 143.`;
 
 /** @throws Error if an option or suite is unknown. */
 export function parseOptions(argv: readonly string[]): Options {

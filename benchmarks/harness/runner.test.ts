@@ -69,6 +69,17 @@ describe('a job', () => {
 });
 
 describe('jobs that share turns', () => {
+  test('stop if their signal aborts, and a job that has not started never starts', async () => {
+    const [turns, stopping] = [new Turns(), new AbortController()];
+    const running = ['hangs', 'answers'].map((name) => runJob(job(name), EFFORT, turns, CHILD, stopping.signal));
+    await new Promise(setImmediate);
+    stopping.abort();
+    expect(await Promise.allSettled(running)).toMatchObject([
+      { reason: { message: expect.stringContaining('exited without a report (SIGTERM)') } },
+      { reason: { message: 'The job was stopped before it started' } },
+    ]);
+  });
+
   test('take their samples one after the other, each in its turn', async () => {
     const turns = new Turns();
     const results = await Promise.all([0, 1, 2].map(() => runJob(job('alternates'), EFFORT, turns, CHILD)));

@@ -25,6 +25,8 @@ export interface JobResult {
 }
 
 const OUTPUT_BYTES_KEPT = 4_096;
+/** How long a child has to stop its own servers and exit, before it is killed. */
+const STOP_MILLISECONDS = 3_000;
 /**
  * Node's default compile cache directory. Without the cache, every job would strip the types of all its imports, which
  * is slow and competes with the warm-up.
@@ -35,13 +37,24 @@ const COMPILED = join(tmpdir(), 'node-compile-cache');
  * Runs one job in a fresh process. An earlier workload would leave garbage and object shapes behind, and megamorphic
  * dispatch would slow this one down.
  *
- * @throws Error if the child fails, crashes or times out.
+ * @param signal Stops the child. The promise settles once the child has exited.
+ * @throws Error if the child fails, crashes, times out or is stopped.
  */
-export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL = CHILD): Promise<JobResult> {
+export async function runJob(
+  job: Job,
+  effort: Effort,
+  turns: Turns,
+  child: URL = CHILD,
+  signal?: AbortSignal,
+): Promise<JobResult> {
   // `preload` may throw, so call it before taking a turn that would then never be released.
   const preload = job.subject.preload === undefined ? [] : ['--import', job.subject.preload()];
   let turn = turns.take();
-  await turn;
+  const endFirstTurn = await turn;
+  if (signal?.aborted) {
+    endFirstTurn();
+    throw new Error('The job was stopped before it started');
+  }
   const { promise, resolve, reject } = Promise.withResolvers<readonly Outcome[]>();
   const stolen = watchSteal();
   const process_ = fork(child, [job.suite, job.workload.name, job.subject.name, JSON.stringify(effort)], {
@@ -66,9 +79,15 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
     endTurn();
     const endNext = await turns.take();
     timer = setTimeout(giveUp, effort.timeoutMilliseconds);
-    process_.send('turn');
+    if (!signal?.aborted) process_.send('turn');
     return endNext;
   };
+  let killer: NodeJS.Timeout | undefined;
+  const stop = (): void => {
+    process_.kill('SIGTERM');
+    killer = setTimeout(() => process_.kill('SIGKILL'), STOP_MILLISECONDS);
+  };
+  signal?.addEventListener('abort', stop);
   process_.on('error', reject);
   process_.on('message', (report: Report) => {
     if (report.type === 'waiting') turn = turn.then(nextTurn);
@@ -76,8 +95,8 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
     else reject(new Error(report.reason));
   });
   const ended = new Promise<void>((settle) => {
-    process_.once('close', (code, signal) => {
-      reject(new Error(`The job exited without a report (${signal ?? `code ${code}`}): ${lastLine(output)}`));
+    process_.once('close', (code, killedBy) => {
+      reject(new Error(`The job exited without a report (${killedBy ?? `code ${code}`}): ${lastLine(output)}`));
       settle();
     });
   });
@@ -87,6 +106,8 @@ export async function runJob(job: Job, effort: Effort, turns: Turns, child: URL 
     return { outcomes, complaints: { lines, last: lastLine(output) }, stolen: stolen() };
   } finally {
     await ended; // Do not overlap with the next job.
+    signal?.removeEventListener('abort', stop);
+    clearTimeout(killer);
     const endTurn = await turn;
     clearTimeout(timer);
     endTurn();
