@@ -1,6 +1,15 @@
 /** The VitePress configuration. The sidebar follows the headings and links of `docs/README.md`. */
 import { linksOf, slugOf } from '../markdown.ts';
 
+/** Widens the text column, so that 80 columns of code fit. On a narrow screen, the home page's tour wraps. */
+const STYLE = `
+.VPDoc > .container > .content { padding-inline: 0 !important; }
+.VPDoc .content-container { max-width: 56rem !important; }
+.vp-doc div[class*='language-'] { --vp-code-font-size: 13px; }
+.vp-doc div[class*='language-'] code { padding-inline: 16px; }
+.vp-doc:is(._, ._index) div.language-text code { white-space: pre-wrap; }
+`;
+
 /** Returns the path of a repository file among the site's pages. */
 export function pagePathOf(path: string): string {
   return path.replace(/README\.md$/, 'index.md');
@@ -29,7 +38,7 @@ export function siteConfig(contents: string, entryPoints: readonly string[]): st
   title: 'Troupe',
   description: 'Actors for TypeScript on every core, and distributed protocols you can trust.',
   outDir: '../html',
-  head: [['link', { rel: 'icon', href: 'data:,' }]],
+  head: [['link', { rel: 'icon', href: 'data:,' }], ['style', {}, ${JSON.stringify(STYLE)}]],
   vite: { build: { chunkSizeWarningLimit: 10_000 } },
   themeConfig: ${JSON.stringify(themeConfig)},
   // Pages are plain Markdown with GitHub's anchors. Angle brackets and braces in them are text, not Vue templates.
