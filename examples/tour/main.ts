@@ -14,7 +14,8 @@ else {
       console.error(`\nInterrupted by ${signal}.`);
       process.exit(128 + constants.signals[signal]);
     });
-  console.log(`A tour of Troupe in six parts (CPU cores: ${availableParallelism()})\n`);
+  console.log(`A tour of Troupe in six parts (CPU cores: ${availableParallelism()})`);
+  console.log('Each rate is measured after a short warm-up, and before the fault.\n');
   // The indexer and `--help` do not wait for the protocols to load.
   const { PARTS } = await import('./all-parts.ts');
   process.exitCode = await runParts(PARTS, (text) => process.stdout.write(text));

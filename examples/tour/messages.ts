@@ -4,12 +4,14 @@ import { on } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
 import { createSystem } from 'troupe';
-import { format, type Part, perSecond, SYSTEM } from './part.ts';
+import { format, type Part, SYSTEM } from './part.ts';
 import { Player } from './player.ts';
+import { measureRate } from './rate.ts';
 
-const BALLS = 200;
-/** The hits of each ball. The numbers are even, so the server makes the last hit. */
-const HITS = { warmUp: 500, timed: 2_500 };
+const BALLS = 500;
+/** The hits of each ball in a game. The number is even, so the server makes the last hit. */
+const HITS = 200;
+const GAME = { warmUp: 700, operationsPerCall: BALLS * HITS };
 const TIMEOUT_MS = 60_000;
 
 export const messages: Part = {
@@ -17,8 +19,9 @@ export const messages: Part = {
   example: 'ping-pong',
   run: async () => ({
     rate: `${await withActors()}/s (MessagePort: ${await withPorts()}/s)`,
+    load: `small objects between two threads, ${BALLS} in flight`,
     fault: 'one of two threads was killed between games; its ref still works',
-    check: `${format(BALLS * HITS.timed)} messages crossed between the threads, and all were counted`,
+    check: `all ${format(BALLS * HITS)} messages of the next game were counted`,
   }),
 };
 
@@ -27,20 +30,18 @@ async function withActors(): Promise<string> {
   const server = await system.spawn(Player, undefined, { node: 'n1' });
   const other = await system.spawn(Player, undefined, { node: 'n2' });
   const score = async (): Promise<number> => (await server.ask.hits()) + (await other.ask.hits());
-  async function play(hits: number): Promise<string> {
+  async function play(): Promise<void> {
     await Promise.all([server.ask.meet(other), other.ask.meet(server)]);
-    const expected = BALLS * hits;
     const startedAt = performance.now();
-    for (let ball = 0; ball < BALLS; ball++) other.tell.ball(hits);
-    while ((await score()) < expected && performance.now() - startedAt < TIMEOUT_MS) await sleep(5);
-    assert.equal(await score(), expected);
-    return perSecond(BALLS * hits, startedAt);
+    for (let id = 0; id < BALLS; id++) other.tell.ball({ id, left: HITS });
+    while ((await score()) < BALLS * HITS && performance.now() - startedAt < TIMEOUT_MS) await sleep(2);
+    assert.equal(await score(), BALLS * HITS);
   }
-  await play(HITS.warmUp);
+  const rate = await measureRate(play, GAME);
   await system.kill('n2');
   await system.whenUp('n2');
-  await play(HITS.warmUp);
-  return await play(HITS.timed);
+  await play();
+  return rate;
 }
 
 async function withPorts(): Promise<string> {
@@ -50,12 +51,9 @@ async function withPorts(): Promise<string> {
   await using server = start(port1);
   await using _other = start(port2);
   const finished = on(server, 'message');
-  async function play(hits: number): Promise<string> {
-    const startedAt = performance.now();
-    for (let ball = 0; ball < BALLS; ball++) server.postMessage(hits);
-    for (let ball = 0; ball < BALLS; ball++) await finished.next();
-    return perSecond(BALLS * hits, startedAt);
+  async function play(): Promise<void> {
+    for (let id = 0; id < BALLS; id++) server.postMessage({ id, left: HITS });
+    for (let id = 0; id < BALLS; id++) await finished.next();
   }
-  await play(HITS.warmUp);
-  return await play(HITS.timed);
+  return await measureRate(play, GAME);
 }

@@ -2,13 +2,17 @@ import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { runParts } from './part.ts';
 
-const right = { title: 'Right', example: 'hello', run: async () => ({ rate: '7/s', fault: 'a kill', check: 'exact' }) };
+const right = {
+  title: 'Right',
+  example: 'hello',
+  run: async () => ({ rate: '7/s', load: 'puts', fault: 'a kill', check: 'exact' }),
+};
 const wrong = { title: 'Wrong', example: 'hello', run: async () => assert.fail('a write was lost') };
 
-it('prints the rate, the example, the fault and the check of a part', async () => {
+it('prints the rate, the example, the load, the fault and the check of a part', async () => {
   let text = '';
   expect(await runParts([right], (piece) => (text += piece))).toBe(0);
-  expect(text).toMatch(/^1\. Right: 7\/s +examples\/hello\n +fault +a kill\n +check +exact\n/);
+  expect(text).toMatch(/^1\. Right: 7\/s +examples\/hello\n +load +puts\n +fault +a kill\n +check +exact\n/);
 });
 
 it('exits 1 after a wrong result, and still runs the other parts', async () => {

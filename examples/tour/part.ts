@@ -10,6 +10,8 @@ export interface Part {
 
 export interface Findings {
   readonly rate: string;
+  /** What was measured. */
+  readonly load: string;
   readonly fault: string;
   readonly check: string;
 }
@@ -21,10 +23,6 @@ export const SYSTEM = { defaults: '0.4', logLevel: 'fatal', handleSigterm: false
 
 export const format = (value: number): string => Math.round(value).toLocaleString('en');
 
-/** @param startedAt A reading of `performance.now()`. */
-export const perSecond = (count: number, startedAt: number): string =>
-  format((count * 1_000) / (performance.now() - startedAt));
-
 /** Runs every part, even after one has failed, and returns the exit code. */
 export async function runParts(parts: readonly Part[], write: (text: string) => void): Promise<number> {
   const startedAt = performance.now();
@@ -33,9 +31,9 @@ export async function runParts(parts: readonly Part[], write: (text: string) => 
     const heading = `${index + 1}. ${title}: `;
     write(heading);
     try {
-      const { rate, fault, check } = await run();
+      const { rate, load, fault, check } = await run();
       write(`${rate}${` examples/${example}`.padStart(COLUMNS - heading.length - rate.length)}\n`);
-      write(`   fault  ${fault}\n   check  ${check}\n`);
+      write(`   load   ${load}\n   fault  ${fault}\n   check  ${check}\n`);
     } catch (error) {
       failed++;
       write(`FAILED\n${error instanceof Error ? error.stack : error}\n`);

@@ -1,26 +1,25 @@
 /** Four PBFT replicas keep a ledger while one of them lies. */
 import assert from 'node:assert/strict';
-import { createSystem } from 'troupe';
+import { createSystem, type System } from 'troupe';
 import { generateKeys, start } from 'troupe/pbft';
 import { Ledger, LIAR, ledger } from '../byzantine-ledger/ledger.ts';
-import { format, type Part, perSecond, SYSTEM } from './part.ts';
+import { HonestLedger } from './honest-ledger.ts';
+import { format, type Part, SYSTEM } from './part.ts';
+import { measureRate } from './rate.ts';
 
+const NODES = ['n1', 'n2', 'n3', 'n4'];
+const IN_FLIGHT = 256;
 const BATCH = 48;
+const BATCHES = 20;
 
 export const pbft: Part = {
   title: 'PBFT',
   example: 'byzantine-ledger',
   async run() {
-    const nodes = ['n1', 'n2', 'n3', 'n4'];
     await using system = await createSystem({ ...SYSTEM, nodes: 4 });
-    await using handle = await start(system, {
-      machine: Ledger,
-      nodes,
-      keys: generateKeys({ nodes }),
-      storage: 'memory',
-    });
+    const rate = await measureHonest(system);
+    await using handle = await start(system, { ...groupOptions(), machine: Ledger });
     const expected = ledger.create();
-    let transfers = 0;
     // The richest account can afford a whole batch, so the results do not depend on the order within it.
     async function transferBatch(): Promise<void> {
       const [from = '', , to = ''] = [...expected].sort(([, a], [, b]) => b - a).map(([name]) => name);
@@ -29,7 +28,6 @@ export const pbft: Part = {
         await Promise.all(commands.map((command) => handle.propose(command, { timeout: 60_000 }))),
         commands.map((command) => ledger.apply(expected, command, undefined as never)),
       );
-      transfers += BATCH;
     }
     async function dropped(): Promise<number> {
       const counts = [...(await handle.status())].flatMap(([node, status]) =>
@@ -37,14 +35,25 @@ export const pbft: Part = {
       );
       return counts.reduce((sum, count) => sum + count, 0);
     }
-    const startedAt = performance.now();
-    while (performance.now() - startedAt < 3_000 || transfers < 10 * BATCH) await transferBatch();
-    const rate = perSecond(transfers, startedAt);
+    for (let batch = 0; batch < BATCHES; batch++) await transferBatch();
     assert.deepEqual(await handle.read(null, { timeout: 60_000 }), expected);
     return {
       rate: `${rate} transfers/s on 4 replicas`,
+      load: `transfers in memory with no faulty replica, ${IN_FLIGHT} in flight`,
       fault: `the primary ${LIAR} lied; the others dropped ${format(await dropped())} messages`,
-      check: `${format(transfers)} results and the balances match an unreplicated ledger`,
+      check: `${format(BATCHES * BATCH)} results and the balances match an unreplicated ledger`,
     };
   },
 };
+
+const groupOptions = () => ({ nodes: NODES, keys: generateKeys({ nodes: NODES }), storage: 'memory' }) as const;
+
+async function measureHonest(system: System): Promise<string> {
+  await using handle = await start(system, { ...groupOptions(), machine: HonestLedger });
+  const transfers = [
+    { from: 'ada', to: 'bo', amount: 1 },
+    { from: 'bo', to: 'ada', amount: 1 },
+  ] as const;
+  const transfer = (n: number) => handle.propose(transfers[n % 2 === 0 ? 0 : 1], { timeout: 60_000 });
+  return await measureRate(transfer, { callers: IN_FLIGHT, warmUp: 2_000 });
+}

@@ -1,7 +1,13 @@
-/** A ping-pong player. A ball is the number of hits remaining. */
+/** A ping-pong player. */
 import { defineActor, type Ref } from 'troupe';
 
-type Opponent = Ref<{ ball(left: number): void }>;
+export interface Ball {
+  readonly id: number;
+  /** The number of hits remaining. */
+  readonly left: number;
+}
+
+type Opponent = Ref<{ ball(ball: Ball): void }>;
 
 export const Player = defineActor(import.meta, 'Player', {
   init: () => ({ hits: 0, other: undefined as Opponent | undefined }),
@@ -10,9 +16,9 @@ export const Player = defineActor(import.meta, 'Player', {
       state.hits = 0;
       state.other = other;
     },
-    ball(state, left: number) {
+    ball(state, { id, left }: Ball) {
       state.hits++;
-      if (left > 1) state.other?.tell.ball(left - 1);
+      if (left > 1) state.other?.tell.ball({ id, left: left - 1 });
     },
     hits: (state) => state.hits,
   },

@@ -9,8 +9,11 @@ import { checkLinearizability, keyValue } from 'troupe/check';
 import { KeyValueStore, start } from 'troupe/raft';
 import { Clients } from '../replicated-store/clients.ts';
 import { Store } from '../replicated-store/store.ts';
-import { format, type Part, perSecond, SYSTEM } from './part.ts';
+import { format, type Part, SYSTEM } from './part.ts';
+import { measureRate } from './rate.ts';
 
+const IN_FLIGHT = 256;
+const VALUE = 'x'.repeat(64);
 const CLIENTS = 16;
 
 export const raft: Part = {
@@ -26,20 +29,20 @@ export const raft: Part = {
       storage: { directory, create: true },
     });
     using store = new KeyValueStore(handle);
-    const startedAt = performance.now();
+    const put = (n: number) => store.put(`load-${n % 1_000}`, VALUE, { timeout: 60_000 });
+    const rate = await measureRate(put, { callers: IN_FLIGHT, warmUp: 2_500 });
     const clients = new Clients(store, CLIENTS, 0);
     await using stopping = new AsyncDisposableStack();
     stopping.defer(async () => void (await clients.stop()));
-    await sleep(1_500);
+    await sleep(400);
     do await clients.nextWrite();
     while (typeof handle.leader !== 'string');
     const { leader } = handle;
     clients.takeLongestPause();
     await system.kill(leader);
     await clients.nextWrite();
-    await sleep(1_500);
+    await sleep(400);
     const pause = clients.takeLongestPause();
-    const rate = perSecond(clients.acknowledged, startedAt);
     const history = await clients.stop();
     const { verdict } = checkLinearizability(history, keyValue(), {
       milliseconds: 30_000,
@@ -49,9 +52,10 @@ export const raft: Part = {
     // A history in which every call failed is linearizable too.
     assert.ok(clients.acknowledged > 0, 'No write was acknowledged.');
     return {
-      rate: `${rate} writes/s to files from ${CLIENTS} clients`,
+      rate: `${rate} writes/s on 3 members`,
+      load: `puts of ${VALUE.length} bytes, each synced to disk by a majority, ${IN_FLIGHT} in flight`,
       fault: `the leader ${leader} was killed; writes paused for ${format(pause)} ms`,
-      check: `the history of ${format(clients.acknowledged)} writes and their reads is linearizable`,
+      check: `the history of ${CLIENTS} clients, with ${format(clients.acknowledged)} writes, is linearizable`,
     };
   },
 };

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
-import { createSystem } from 'troupe';
+import { createSystem, type Ref } from 'troupe';
 import { buildIndex } from '../index-words/indexing.ts';
 import { type Options, readOptions } from '../index-words/options.ts';
 import { differences, plainCount } from '../index-words/plain-count.ts';
-import { format, type Part, perSecond, SYSTEM } from './part.ts';
+import { format, type Part, SYSTEM } from './part.ts';
 
 /** More threads would spend longer starting than indexing this small folder. */
 const NODES = Math.min(Math.max(2, availableParallelism()), 8);
@@ -18,14 +18,23 @@ export const supervision: Part = {
     const options = readOptions([join(import.meta.dirname, '../../packages'), `--nodes=${NODES}`]) as Options;
     const signal = AbortSignal.timeout(120_000);
     await using system = await createSystem({ ...SYSTEM, nodes: options.nodes });
+    async function indexOnce(kill?: string) {
+      const index = await buildIndex(system, { ...options, kill, signal, onProgress: () => {} });
+      const rate = format((index.files * 1_000) / (performance.now() - index.startedAt));
+      // The next run needs the readers' names.
+      for (let n = 0; n < NODES; n++) await system.stop((await system.whereis(`reader-${n}`)) as Ref<unknown>);
+      return { index, rate };
+    }
+    await indexOnce();
+    const { rate } = await indexOnce();
     const since = Date.now();
-    const index = await buildIndex(system, { ...options, signal, onProgress: () => {} });
-    const rate = perSecond(index.files, index.startedAt);
+    const { index } = await indexOnce(options.kill);
     const plain = await plainCount(options, since, signal, () => {});
     const counts = index.counts.toMap();
     assert.deepEqual(differences(counts, plain.counts.toMap(), 5), []);
     return {
       rate: `${rate} files/s indexed on ${options.nodes} threads`,
+      load: "the identifiers in this repository's packages, read for the second time",
       fault: `a thread was killed halfway; lost pieces read again: ${index.pieces.retried}`,
       check: `${format(counts.size)} identifiers in ${format(plain.files)} files match a single-threaded count`,
     };
