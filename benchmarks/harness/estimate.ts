@@ -6,7 +6,7 @@ import { heats, type Job } from './plan.ts';
 /** A typical time to start a job's process, prepare its subject and close it. */
 const SETUP_MILLISECONDS = 3_000;
 /** A typical sample of a workload with a fixed size, which the harness cannot shorten. */
-const FIXED_SAMPLE_MILLISECONDS = 800;
+const FIXED_SAMPLE_MILLISECONDS = 1_200;
 /** The typical share of its longest warm-up that a workload with `warmsAfter` uses. */
 const SLOW_WARMUP_SHARE = 0.6;
 
