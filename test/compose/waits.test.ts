@@ -183,6 +183,28 @@ describe('upon', () => {
     expect(network.state(n2).data.notes).toEqual(['held', 'freed']);
   });
 
+  it('is reported while its deferred answer makes the member keep many replies', () => {
+    const network = new Network(
+      running(function* ({ send, at }) {
+        const calls = send(n2);
+        calls.reached(1);
+        for (let count = 0; count < 9_000; count++) calls.add(0);
+        yield* at(1).add(0);
+      }),
+    );
+    const run = (): string[] => {
+      network.request(n1, { handler: 'run', payload: undefined });
+      network.run(100);
+      return [...network.state(n2).failing];
+    };
+    expect(run()).toEqual([]);
+    for (let count = 0; count < 6; count++) run();
+    expect(run()).toEqual(['replies to n1']);
+    add(network, n2, 1);
+    network.run(100);
+    expect(run()).toEqual([]);
+  });
+
   it('runs again after a crash while the caller waits, and never in a replay of the log', () => {
     const network = new Network(running(({ at }) => at(1).hold()));
     network.ask('run');

@@ -10,7 +10,7 @@ import type { Group } from './definition.ts';
 import { findTests } from './execution.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
-import { ReactingCalls } from './reactions.ts';
+import { ReactingCalls, reportKeptReplies } from './reactions.ts';
 import { evaluate, hold } from './rounds.ts';
 import { keepSession, sessionOf } from './sessions.ts';
 import type { Answer, Call, Calls, LogRecord, Round, Step, Stored } from './state.ts';
@@ -80,6 +80,7 @@ export function onCalls(step: Step, from: NodeId, message: Calls): void {
   if (answers.length > 0) hold(step, from, incarnation, answers);
   if (met?.length) hold(step, self, state.incarnation, met);
   reacting?.finish();
+  if (state.reactions !== undefined) reportKeptReplies(step, from);
 }
 
 /** Adds the results of the conditions that now hold to `met`. Their timeouts do not include the wait for the disk. */

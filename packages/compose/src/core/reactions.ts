@@ -3,6 +3,7 @@
  * lost in a crash. The caller's next retransmission then starts the generator again, with the stored result of the write.
  */
 import type { NodeId } from '@troupe/protocol';
+import { reportProblem } from '@troupe/protocol/internal';
 import { has } from './handlers.ts';
 import { afterWrite, type HandlerReply } from './outcome.ts';
 import { afterWrites } from './rounds.ts';
@@ -13,6 +14,8 @@ import type { Answer, Call, CallCause, Calls, MemberState, ReactionSession, Sess
 export const TASKS_MAX = 16_384;
 /** A generator's waits time out when its caller has not retransmitted for this many ticks, or periods. */
 const LEASE = { ticks: 10_000, periods: 400 } as const;
+/** Health is degraded while a deferred answer makes a member keep more replies than this for one caller. */
+const KEPT_REPLIES_MAX = 65_536;
 
 export const leaseEnd = ({ state, now }: Step): number => now + Math.max(LEASE.ticks, LEASE.periods * state.period);
 
@@ -83,4 +86,20 @@ export function answerReaction({ state, program, answers }: Step, cause: CallCau
   replies.set(call.sequence, reply);
   answers.push({ to: from, message: { kind: 'answers', incarnation, answers: [{ sequence: call.sequence, reply }] } });
   return true;
+}
+
+/** A caller releases replies only up to its oldest unanswered call, and only the caller can give that call up. */
+export function reportKeptReplies({ state, out }: Step, from: NodeId): void {
+  const reactions = state.reactions?.get(from);
+  const kept = Math.max(reactions?.replies.size ?? 0, state.sessions.get(from)?.replies.size ?? 0);
+  const topic = `replies to ${from}`;
+  if (kept <= KEPT_REPLIES_MAX) {
+    if (state.failing.delete(topic)) reportProblem(out, topic);
+    return;
+  }
+  const waiting = reactions?.replies.get(reactions.oldest);
+  if (typeof waiting !== 'number' || state.failing.has(topic)) return;
+  state.failing.add(topic);
+  const detail = `The member ${state.self} keeps over ${KEPT_REPLIES_MAX} replies to ${from}, because 'upon ${state.tasks.get(waiting)?.handler}' has not answered an earlier call. Give that call or its wait a timeout.`;
+  reportProblem(out, topic, detail);
 }
