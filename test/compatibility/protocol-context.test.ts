@@ -49,3 +49,16 @@ it('parts may have the names of newer fields, and a spread context has only the 
   });
   expect(new Network(core).ask('run').value).toEqual([10, ['parallel', 'race', 'send', 'until']]);
 });
+
+it('a generator may assign its own fields with those names', () => {
+  const core = protocol({
+    uses: { counter },
+    on: {
+      run(context) {
+        const extended = Object.assign(context as object, { until: 1, send: 2, parallel: 3, race: 4 });
+        return context.counter.add(extended.until + extended.send + extended.parallel + extended.race);
+      },
+    },
+  });
+  expect(new Network(core).ask('run').value).toBe(10);
+});

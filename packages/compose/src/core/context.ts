@@ -31,11 +31,17 @@ export class Context implements Api {
   constructor(runner: Runner) {
     this.#runner = runner;
     const { parts } = runner.step.program;
-    for (const name in parts) {
-      const value = this.#partCalls(name, parts[name] as Part);
-      // A part hides a getter of the same name.
-      if (!Reflect.set(this, name, value)) Object.defineProperty(this, name, { value, enumerable: true });
-    }
+    for (const name in parts) Reflect.set(this, name, this.#partCalls(name, parts[name] as Part));
+  }
+
+  // Release 0.5 lacked these getters, so a part or a field that the program assigns hides them.
+  static {
+    for (const name of ['send', 'until', 'parallel', 'race'])
+      Object.defineProperty(Context.prototype, name, {
+        set(this: Context, value: unknown) {
+          Object.defineProperty(this, name, { value, enumerable: true, writable: true, configurable: true });
+        },
+      });
   }
 
   get self(): NodeId {
