@@ -1,7 +1,8 @@
 import { plainFromBytes, plainToBytes, type RaftHandle } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
-import { allUp, simulateProcesses } from '../simulate.ts';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { ENGINES, type Machine, mainOf } from './stop.fixture.ts';
+import { processes, replicaOf } from './stop-processes.fixture.ts';
 
 const toJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 const fromJson = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());
@@ -142,5 +143,25 @@ it('sends a new Raft member the past of a machine with a cache, after an edit', 
       return await group.read(null);
     });
     expect(answer).toBe(5_000);
+  });
+});
+
+it.each(['cluster', 'parties'] as const)('runs no old command on a replaced PBFT replica (%s)', async (deployment) => {
+  const original = replicaOf(deployment, (state, amount) => (state.total += amount));
+  const amounts: number[] = [];
+  const edited = (state: { total: number }, amount: number): number => {
+    amounts.push(amount);
+    return (state.total += 100 * amount);
+  };
+  await simulateProcesses({ processes: replicas(processes, original), nodeApis: 'simulate' }, async (world) => {
+    const add = (amount: number) => world.call('b', (handle) => handle.propose(amount, { timeout: 30_000 }));
+    await allUp(world);
+    await add(5);
+    await Promise.all(processes.map((name) => world.stop(name)));
+    await Promise.all([...'abc'].map((name) => world.upgrade(name, replicaOf(deployment, edited))));
+    await world.upgrade('d', replicaOf(deployment, edited, true));
+    expect(await add(1)).toBe(105);
+    await world.sleep(5_000);
+    expect(amounts).toEqual(processes.map(() => 1));
   });
 });
