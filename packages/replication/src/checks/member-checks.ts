@@ -12,6 +12,7 @@ import { EarlySnapshots } from './early-snapshots.ts';
 import { withReplayCheck } from './log-replay.ts';
 import { MemberDigests } from './member-digests.ts';
 import { MemberMemory } from './member-memory.ts';
+import { withUpgradeSnapshot } from './upgrade-snapshot.ts';
 
 interface Start {
   readonly group: string;
@@ -41,11 +42,12 @@ export function logChecks(
     const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
     const takeSnapshot = () =>
       askCheck<unknown, object>(host, ctx.self as never, { kind: 'take-snapshot', slot: state().index }, {});
-    const companion = companionOf(
+    const checks = companionOf(
       memory,
       new MemberDigests({ host, name, self, rank, machine, state }),
       machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot),
     );
+    const companion = withUpgradeSnapshot(checks, { host, member: ctx.self as never, machine, state });
     const store = runsUserCode(machine) && storeAt(locationIn(start.options as never));
     if (!store) return companion;
     const [, lastAtStart] = progressOf(core as never);

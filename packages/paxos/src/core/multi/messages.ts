@@ -60,6 +60,8 @@ export type PaxosRequest =
    * reached `slot` without a `diskFailure`. That snapshot is then durable.
    */
   | { readonly kind: 'take-snapshot'; readonly slot: Slot }
+  /** @internal Drops the entries that are retained before the log snapshot. The reply is the status. */
+  | { readonly kind: 'drop-retained' }
   | { readonly kind: 'status' };
 
 /** The reply to a `PaxosRequest`. */
@@ -166,6 +168,6 @@ export function isMessage(message: PaxosMessage): boolean {
 export function isRequest(request: PaxosRequest): boolean {
   if (request?.kind === 'read') return Array.isArray(request.queries);
   if (request?.kind === 'take-snapshot') return isCount(request.slot);
-  if (request?.kind !== 'propose') return request?.kind === 'status';
+  if (request?.kind !== 'propose') return request?.kind === 'status' || request?.kind === 'drop-retained';
   return Array.isArray(request.commands) && request.commands.every((command) => isCount(command?.bytes));
 }

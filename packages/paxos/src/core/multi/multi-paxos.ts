@@ -5,7 +5,7 @@ import { onFetch, onLearn, onSnapshotChunk } from './catch-up.ts';
 import { onAccept, onHeartbeat, onPoll, onPrepare, startElectionTimer } from './follower.ts';
 import { onAccepted, onHeartbeatAck, onHeartbeatTimeout, onPropose, onRead } from './leader.ts';
 import { applyNext, onRestored, onSnapshotTaken, onWritten, restore, takeSnapshot, write } from './learner.ts';
-import { emptyLog, fold, type Slot } from './log.ts';
+import { dropUpTo, emptyLog, fold, type Slot } from './log.ts';
 import { isMessage, isRequest, type PaxosMessage, type PaxosRequest, type PaxosStatus } from './messages.ts';
 import { paxosSettings } from './options.ts';
 import { RULES, type Rules } from './rules.ts';
@@ -142,7 +142,9 @@ function onRequest(step: Step, id: RequestId | null, request: PaxosRequest): voi
   const { state, out } = step;
   const { role, leader } = state;
   if (!isRequest(request)) return out.reply(id, { kind: 'rejected', reason: 'malformed-request', leader });
-  if (request.kind === 'status') return out.reply(id, { kind: 'status', status: statusOf(state) });
+  if (request.kind === 'drop-retained') dropUpTo(state.log, state.log.snapshot?.slot ?? 0);
+  if (request.kind === 'status' || request.kind === 'drop-retained')
+    return out.reply(id, { kind: 'status', status: statusOf(state) });
   if (request.kind === 'take-snapshot') return onTakeSnapshot(step, id, request.slot);
   if (request.kind === 'read' && request.consistency === 'stale')
     return out.apply({ kind: 'query', queries: request.queries }, id ?? undefined);
