@@ -36,10 +36,7 @@ if (missing.length > 0) {
   process.exit(2);
 }
 const comparisons = compare(results);
-const page = join(ROOT, 'docs/figures.md');
-// The last section comes from `troupe bench`, and is kept.
-const [tables = ''] = /\n## Large replicated tables\n.*/s.exec(readFileSync(page, 'utf8')) ?? [];
-writeFileSync(page, figuresPage(runs, subjects) + tables);
+writeFileSync(join(ROOT, 'docs/figures.md'), figuresPage(runs, subjects));
 writeFileSync(join(ROOT, 'docs', CHART_PATH), ratioChart(comparisons));
 const readme = join(ROOT, 'README.md');
 const section = `<!-- figures -->\n\n${ratiosSection(comparisons, 'docs/')}\n\n<!-- /figures -->`;

@@ -101,7 +101,7 @@ export async function measure(
       ? workload.count
       : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter);
   const outcomes: Outcome[] = [];
-  const samples = workload.isDraw === true ? effort.draws : effort.samples;
+  const samples = Math.min(workload.isDraw === true ? effort.draws : effort.samples, workload.samplesMax ?? Infinity);
   // A forced collection discards hidden classes that have no live objects, along with the optimized code that uses
   // them. Ordinary collections keep both. Forcing one after a warm-up would make every sample recompile.
   const isCold = workload.fixed === true && bench.warm === undefined;

@@ -7,6 +7,7 @@ import { commandBench, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import { tallyBench } from '../workloads/tally-machine.ts';
 import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
+import { largeTable } from './troupe.large-table.ts';
 import { BenchTally } from './troupe.raft.store.ts';
 
 const loads = PBFT_LOADS.filter(({ authentication, replicas }) => authentication === 'mac' && replicas === 4);
@@ -16,9 +17,12 @@ export const subjects: readonly Subject[] = [
     name: 'raft',
     kind: 'peer',
     preload: installedRuntime,
-    note: "Troupe's Raft in memory on three threads, which also tolerates one fault, with the same machine and commands",
+    note: "Troupe's Raft on three threads, which also tolerates one fault, with the same machine, storage and commands",
     suites: {
-      pbft: Object.fromEntries(loads.map((load) => [load.name, () => commands(load)])),
+      pbft: {
+        ...Object.fromEntries(loads.map((load) => [load.name, () => commands(load)])),
+        'large-table': () => largeTable('raft'),
+      },
       paxos: { 'commit-256': tally },
     },
   },

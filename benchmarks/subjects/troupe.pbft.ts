@@ -5,6 +5,7 @@ import { attach, generateKeys, start } from 'troupe/pbft';
 import type { Bench } from '../harness/outcome.ts';
 import { commandBench, PARTIES_CLIENTS_LOAD, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import type { Prepare } from './subject.ts';
+import { largeTable } from './troupe.large-table.ts';
 import { QuickTally, Tally } from './troupe.pbft.machines.ts';
 import { parties } from './troupe.pbft.parties.ts';
 
@@ -12,6 +13,7 @@ export const pbft: Readonly<Record<string, Prepare>> = {
   ...Object.fromEntries(PBFT_LOADS.map((load) => [load.name, () => commands(load)])),
   'parties-256': () => parties('tls'),
   'parties-64-clients': () => parties('tls', PARTIES_CLIENTS_LOAD),
+  'large-table': () => largeTable('pbft'),
   'view-change': viewChange,
 };
 

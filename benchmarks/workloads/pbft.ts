@@ -1,5 +1,6 @@
 import type { Bench } from '../harness/outcome.ts';
 import { timed } from '../harness/outcome.ts';
+import { LARGE_TABLE } from './large-table.ts';
 import { latencyFigures } from './round-trips.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
@@ -72,6 +73,7 @@ export const PBFT: readonly Workload[] = [
     warmsAfter: WARM_ROUNDS,
     isSlow: true,
   },
+  LARGE_TABLE,
   {
     name: 'view-change',
     about: `The primary of 4 replicas stops. Reports the time until the next command completes, with a view-change timeout of ${VIEW_CHANGE_MILLISECONDS} ms, and the part of it from the first VIEW-CHANGE on.`,

@@ -15,6 +15,8 @@ export interface Workload {
   readonly warmsAfter?: number;
   /** Whether each sample is a single random observation. More samples are then taken, to show the distribution. */
   readonly isDraw?: boolean;
+  /** The most samples to take, for a workload whose samples are long. */
+  readonly samplesMax?: number;
   /** Whether preparing it takes so long that a quick run skips it, unless `--workload` names it. */
   readonly isSlow?: boolean;
   /** The subject that gives the upper bound for this workload. */

@@ -1,10 +1,13 @@
-/** Client requests and the batches in which the primary orders them. A batch is the MessagePack array `[time, frames]`. */
+/**
+ * Client requests and the batches in which the primary orders them. A batch is the MessagePack array `[time, frames]`, or
+ * `[time, frames, permit]`.
+ */
 
 import type { Verifier } from './cryptography.ts';
 import { decode } from './frames.ts';
 import { pack, unpackArray } from './message-pack.ts';
-import { isCount, isUnordered, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
-import { isPrintable, type PbftSettings } from './options.ts';
+import { isCount, isDigest, isUnordered, listOf, type MessageOf, REQUESTS_IN_FLIGHT_MAX } from './messages.ts';
+import { isPrintable, NAME_LENGTH_MAX, type PbftSettings } from './options.ts';
 
 /** A well-formed request from a known client. Parsing does not authenticate it. */
 export interface ClientRequest {
@@ -32,7 +35,11 @@ export interface Batch {
   readonly time: number;
   readonly requests: readonly ClientRequest[];
   readonly bytes: Uint8Array;
+  /** Each replica's signature of `consentDigest`, in the order of `nodes`. It allows the group to skip a checkpoint. */
+  readonly permit?: readonly string[];
 }
+
+const isSignatures = listOf(isDigest);
 
 /** The size limit of one request frame, and of all request frames in a batch together. */
 export function requestFrameBytesMax({ requestBytesMax, nodes }: PbftSettings): number {
@@ -40,7 +47,13 @@ export function requestFrameBytesMax({ requestBytesMax, nodes }: PbftSettings): 
 }
 
 export function batchBytesMax(settings: PbftSettings): number {
-  return requestFrameBytesMax(settings) + 5 * settings.batchRequestsMax + 32;
+  const permitBytes = (NAME_LENGTH_MAX + 2) * settings.nodes.length;
+  return requestFrameBytesMax(settings) + 5 * settings.batchRequestsMax + permitBytes + 32;
+}
+
+/** Returns what a replica signs to consent to the rule in `checkpoint-interval.ts`. */
+export function consentDigest({ group }: PbftSettings, verifier: Verifier): string {
+  return verifier.digest(pack(['skip checkpoints 1', group]));
 }
 
 /** Decodes and validates a client's request frame, without authenticating it. Returns undefined if it is invalid. */
@@ -82,9 +95,14 @@ export function parseRequest(
 }
 
 /** Encodes requests as one batch and computes its digest. */
-export function makeBatch(time: number, requests: readonly ClientRequest[], verifier: Verifier): Batch {
-  const bytes = pack([time, requests.map(({ frame }) => frame)]);
-  return { digest: digestOf(time, requests, verifier), time, requests, bytes };
+export function makeBatch(
+  time: number,
+  requests: readonly ClientRequest[],
+  verifier: Verifier,
+  permit?: readonly string[],
+): Batch {
+  const bytes = pack([time, requests.map(({ frame }) => frame), ...(permit ? [permit] : [])]);
+  return batchOf(time, requests, bytes, verifier, permit);
 }
 
 export function parseBatch(
@@ -95,8 +113,9 @@ export function parseBatch(
 ): Batch | undefined {
   const isNew = origin === 'new';
   const values = !isNew || bytes.length <= batchBytesMax(settings) ? unpackArray(bytes) : undefined;
-  if (values?.length !== 2) return undefined;
-  const [time, frames] = values;
+  if (values?.length !== 2 && values?.length !== 3) return undefined;
+  const [time, frames, permit] = values;
+  if (permit !== undefined && !isPermit(permit, settings, verifier)) return undefined;
   if (!isCount(time) || !Array.isArray(frames) || (isNew && frames.length > settings.batchRequestsMax))
     return undefined;
   const requests: ClientRequest[] = [];
@@ -105,10 +124,24 @@ export function parseBatch(
     if (request === undefined || isUnordered(request.message.mode)) return undefined;
     requests.push(request);
   }
-  return { digest: digestOf(time, requests, verifier), time, requests, bytes };
+  return batchOf(time, requests, bytes, verifier, permit);
+}
+
+function isPermit(value: unknown, settings: PbftSettings, verifier: Verifier): value is readonly string[] {
+  if (!isSignatures(value) || value.length !== settings.nodes.length) return false;
+  const digest = consentDigest(settings, verifier);
+  return settings.nodes.every((node, i) => verifier.verify(node, digest, value[i] as string));
 }
 
 /** Hashes the requests' digests instead of their bytes, so that each operation is hashed only once. */
-function digestOf(time: number, requests: readonly ClientRequest[], verifier: Verifier): string {
-  return verifier.digest(pack([time, requests.map(({ digest, tags }) => [digest, tags])]));
+function batchOf(
+  time: number,
+  requests: readonly ClientRequest[],
+  bytes: Uint8Array,
+  verifier: Verifier,
+  permit: readonly string[] | undefined,
+): Batch {
+  const hashed = [time, requests.map(({ digest, tags }) => [digest, tags])];
+  if (permit === undefined) return { digest: verifier.digest(pack(hashed)), time, requests, bytes };
+  return { digest: verifier.digest(pack([...hashed, permit])), time, requests, bytes, permit };
 }

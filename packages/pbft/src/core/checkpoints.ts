@@ -10,6 +10,7 @@ import { assert, type NodeId, type Ticks } from '@troupe/protocol';
 import { reportProblem, threshold } from '@troupe/protocol/internal';
 import { atOnce, chunkAt, manifestOf } from '@troupe/state-machine';
 import { asCoreData, bytesBetween, type PagedBytes, pagedBytes, pagesIn } from '@troupe/state-machine/internal';
+import { isAtCheckpoint, startInterval } from './checkpoint-interval.ts';
 import type { Verifier } from './cryptography.ts';
 import { type Certificate, deleteWhere, type Snapshot } from './durable.ts';
 import { pack, packHead, unpackArray } from './message-pack.ts';
@@ -32,6 +33,7 @@ export function onSnapshot(replica: Replica, result: PbftResult): void {
     "the machine's snapshot to be a Uint8Array",
   );
   const { index, time, sessions } = replica.state;
+  if (isAtCheckpoint(replica.state)) startInterval(replica.state, result.data.length);
   hashCheckpoint(replica, encode([SNAPSHOT_VERSION, index, time, rowsOf(sessions), result.data]), []);
 }
 
@@ -45,7 +47,7 @@ export function hashCheckpoint(replica: Replica, data: Uint8Array, manifest: str
     return out.apply({ kind: 'query', queries: [] }, 'execute');
   }
   const snapshot = { sequence: state.lastExecuted, digest: manifestDigest(manifest, cryptography), manifest, data };
-  if (snapshot.sequence % replica.settings.checkpointInterval !== 0) return onLocalSnapshot(replica, snapshot);
+  if (!isAtCheckpoint(state)) return onLocalSnapshot(replica, snapshot);
   persist(replica, { kind: 'snapshot', snapshot });
   voteFor(replica, snapshot);
 }
@@ -206,6 +208,7 @@ export function restore(replica: Replica, snapshot: Snapshot): void {
   const [, index, time, rows, machine] = contentsOf(snapshot);
   assert(snapshot.sequence >= state.durable.stable.sequence, 'no state from before the stable checkpoint');
   state.lastExecuted = snapshot.sequence;
+  if (!snapshot.isLocal) startInterval(state, machine.length);
   state.index = index;
   state.time = time;
   state.sessions = rules.restoredSessions(tableOf(rows), state.sessions);

@@ -35,7 +35,12 @@ export interface Node {
   verifications: number;
 }
 
-export type ClusterOptions = Partial<PbftOptions> & { readonly size?: number; readonly rules?: Partial<Rules> };
+export type ClusterOptions = Partial<PbftOptions> & {
+  readonly size?: number;
+  readonly rules?: Partial<Rules>;
+  /** Pads the machine's snapshots by this many bytes, and leaves the checkpoint interval at its default. */
+  readonly stateBytes?: number;
+};
 
 export const nameOf = (position: number): NodeId => `r${position}` as NodeId;
 
@@ -88,18 +93,18 @@ export class Cluster {
   restart(position: number, overrides: Partial<PbftOptions> = {}): void {
     const node = this.node(position);
     const isRestart = node.driver !== undefined;
-    const { size: _size, rules, ...given } = this.#options;
+    const { size: _size, rules, stateBytes = 0, ...given } = this.#options;
     const keys = standInCryptography(nameOf(position));
     const verify: typeof keys.verify = (...args) => ++node.verifications > 0 && keys.verify(...args);
     const core = pbftWith(() => ({ ...keys, verify }), { ...RULES, ...rules });
-    const machine = counterMachine();
+    const machine = paddedCounter(stateBytes);
     const later = (work: () => void): void => void this.#work.push(() => node.isUp && node.driver === driver && work());
     const options = {
       group: GROUP,
       self: nameOf(position),
       nodes: this.names,
       clients: ['alice', 'bob'],
-      checkpointInterval: 4,
+      ...(stateBytes === 0 && { checkpointInterval: 4 }),
     };
     const timing = { retransmitTicks: PERIOD as Ticks, viewChangeTicks: (4 * PERIOD) as Ticks };
     const driver: CoreDriver<Pbft> = new CoreDriver(
@@ -237,6 +242,17 @@ export class Cluster {
       if (isUp && this.delivers(sent)) driver.message(this.now, nameOf(from), frame);
     });
   }
+}
+
+function paddedCounter(padding: number): ReturnType<typeof counterMachine> {
+  const counter = counterMachine();
+  return (command) => {
+    const result = counter(command.kind === 'restore' ? { ...command, data: command.data.subarray(padding) } : command);
+    if (result.kind !== 'snapshot') return result;
+    const data = new Uint8Array(padding + result.data.length);
+    data.set(result.data, padding);
+    return { ...result, data };
+  };
 }
 
 export function sealed(from: number, to: number, message: Message): Uint8Array {

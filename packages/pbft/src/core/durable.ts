@@ -12,6 +12,8 @@ import type { EquivocationProof } from './shape.ts';
 
 /** The version of `PbftRecord` and `PbftDurable`. Version 1 has the same layout, with older snapshots and requests. */
 export const RECORD_VERSION = 2;
+/** The version while the log holds a batch with a permit. Release 0.5 could not execute that batch, and rejects the store. */
+export const PERMIT_RECORD_VERSION = 3;
 
 /** @internal */
 export interface Vote {
@@ -228,10 +230,10 @@ export function checkOwner(durable: PbftDurable, settings: PbftSettings): void {
 }
 
 function checkVersion(version: number): void {
-  if (version === RECORD_VERSION || version === 1) return;
+  if (version === PERMIT_RECORD_VERSION || version === RECORD_VERSION || version === 1) return;
   throw pbftError(
     'TROUPE_PBFT_FOREIGN_STORE',
-    `Cannot read PBFT records of version ${version}: this release reads versions up to ${RECORD_VERSION}. Use the release that wrote them.`,
+    `Cannot read PBFT records of version ${version}: this release reads versions up to ${PERMIT_RECORD_VERSION}. Use the release that wrote them.`,
     { version },
   );
 }

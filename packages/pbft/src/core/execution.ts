@@ -1,6 +1,7 @@
 /** Gives committed batches to the state machine in sequence order, and pauses at each checkpoint for a snapshot. */
 import { assert, type Ticks } from '@troupe/protocol';
 import type { Batch, ClientRequest } from './batch.ts';
+import { countBatch, isAtCheckpoint } from './checkpoint-interval.ts';
 import { NULL_DIGEST } from './messages.ts';
 import type { Replica } from './replica.ts';
 import { answerPending } from './requests.ts';
@@ -9,7 +10,7 @@ import { cachedReply, markExecuted } from './sessions.ts';
 import type { PbftOperation, PbftResult } from './shape.ts';
 import { isResuming, isSaveDue, needsState, type PbftState } from './state.ts';
 
-const NULL_BATCH: Pick<Batch, 'time' | 'requests'> = { time: 0, requests: [] };
+const NULL_BATCH: Pick<Batch, 'time' | 'requests' | 'permit'> = { time: 0, requests: [] };
 const NO_RESULT = new Uint8Array(0);
 
 export function execute(replica: Replica): void {
@@ -29,8 +30,9 @@ export function execute(replica: Replica): void {
   }
 }
 
-function isSnapshotDue({ lastExecuted, settings, durable }: PbftState): boolean {
-  if (lastExecuted === 0 || lastExecuted % settings.checkpointInterval !== 0) return false;
+function isSnapshotDue(state: PbftState): boolean {
+  const { lastExecuted, durable } = state;
+  if (lastExecuted === 0 || !isAtCheckpoint(state)) return false;
   return lastExecuted >= durable.stable.sequence && !durable.snapshots.has(lastExecuted);
 }
 
@@ -65,7 +67,9 @@ function executeBatches(replica: Replica): void {
       operations.push(operation);
       executed.push(request);
     }
-    if (++state.lastExecuted % settings.checkpointInterval === 0 || state.lastExecuted === state.resumesAt) break;
+    state.lastExecuted++;
+    countBatch(state, batch);
+    if (isAtCheckpoint(state) || state.lastExecuted === state.resumesAt) break;
   }
   state.idlePeriods = 0;
   state.catchUp.executedAt = replica.now;

@@ -80,6 +80,7 @@ export const SCHEMAS = {
     /** The sender has not synchronized its log clock yet, and wants a status in return. */
     isStarting: isBoolean,
     time: isCount,
+    /** The names of clients, and then the sender's consent to skipping checkpoints. */
     suspects: listOf(isName),
   },
   /** A client's request frame that has waited too long. It implies an endorsement and asks for one in return. */

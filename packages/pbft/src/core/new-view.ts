@@ -9,6 +9,7 @@
 import { type Certificate, GENESIS } from './durable.ts';
 import { type MessageOf, NULL_DIGEST, type SetEntry } from './messages.ts';
 import type { PbftSettings } from './options.ts';
+import { INTERVAL_MAX } from './state.ts';
 
 /** @internal A VIEW-CHANGE whose signature has been verified. */
 export interface ViewChange {
@@ -17,15 +18,15 @@ export interface ViewChange {
   readonly frame: Uint8Array;
 }
 
-/** The size limit of a VIEW-CHANGE frame. It has room for dozens of Q entries per sequence number. */
+/** The size limit of a VIEW-CHANGE frame. It has room for dozens of Q entries per sequence number of `logWindow`. */
 export function viewChangeBytesMax({ nodes, logWindow }: PbftSettings): number {
-  return 1_024 * (nodes.length + 1) + 2_048 * logWindow;
+  return 1_024 * (nodes.length + 1) + 2_048 * logWindow + 256 * INTERVAL_MAX.value;
 }
 
 /** Checks that the P and Q sets lie between the sender's watermarks and in earlier views. */
-export function hasValidSets({ message, stable }: ViewChange, logWindow: number): boolean {
+export function hasValidSets({ message, stable }: ViewChange, window: number): boolean {
   const isValid = ([sequence, , view]: SetEntry): boolean =>
-    sequence > stable.sequence && sequence <= stable.sequence + logWindow && view < message.view;
+    sequence > stable.sequence && sequence <= stable.sequence + window && view < message.view;
   const { prepared, prePrepared } = message;
   return (
     prepared.every(isValid) &&

@@ -1,5 +1,6 @@
 /** The options of replicas and clients, their defaults and their validation. */
 import { assertOption, type NodeId, type Ticks } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import { pbftError } from './errors.ts';
 
 /** The longest name of a group, replica, client or client instance, in characters. */
@@ -37,7 +38,12 @@ export interface PbftOptions extends GroupOptions {
   readonly viewChangeTicks?: Ticks;
   /** How far ahead of a backup's log clock a batch's time may be. @default 1000 */
   readonly clockSkewTicks?: Ticks;
-  /** The number of batches between checkpoints (K). @default 128 */
+  /**
+   * The number of batches between checkpoints (K). Without this option and `logWindow`, a state above 256 KiB gets a longer
+   * interval, of up to 4,096 batches.
+   *
+   * @default 128
+   */
   readonly checkpointInterval?: number;
   /** The distance between the low and high watermarks (L), at least twice `checkpointInterval`. @default 4 * checkpointInterval */
   readonly logWindow?: number;
@@ -68,6 +74,8 @@ export const PBFT_DEFAULTS = {
   sessionsMax: 3_200,
   chunkBytes: 1 << 18,
 } as const;
+
+const DEFAULT_INTERVAL = threshold('pbft.options.checkpointInterval', PBFT_DEFAULTS.checkpointInterval, [4, 8, 32]);
 
 /** Returns the limit under which release 0.1.0 executed its requests. Its default was lower, and a replay must not differ. */
 export function legacySessionsMax(sessionsMax: number): number {
@@ -142,7 +150,10 @@ export function pbftSettings(options: PbftOptions): PbftSettings {
   assertOption(typeof persistence === 'boolean', 'persistence to be a boolean', persistence);
   const integer = (name: Exclude<keyof typeof PBFT_DEFAULTS, 'authentication' | 'persistence'>): number =>
     positiveInteger(name, options[name] ?? PBFT_DEFAULTS[name]);
-  const checkpointInterval = integer('checkpointInterval');
+  const checkpointInterval = positiveInteger(
+    'checkpointInterval',
+    options.checkpointInterval ?? DEFAULT_INTERVAL.value,
+  );
   const logWindow = positiveInteger('logWindow', options.logWindow ?? 4 * checkpointInterval);
   assertOption(logWindow >= 2 * checkpointInterval, 'logWindow to be at least twice checkpointInterval', logWindow);
   const retransmitTicks = integer('retransmitTicks') as Ticks;

@@ -6,6 +6,7 @@
 import { assert, type NodeId } from '@troupe/protocol';
 import { type Batch, makeBatch, parseBatch, requestFrameBytesMax } from './batch.ts';
 import { addBatch, fetchBatch, lacksBatch } from './catch-up.ts';
+import { permitFor } from './checkpoint-interval.ts';
 import type { Vote } from './durable.ts';
 import { onConflict } from './equivocation.ts';
 import { encodeFrame, equalTags, type Frame, serialize, signedDigest } from './frames.ts';
@@ -16,7 +17,15 @@ import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, broadcastVote, hold, isPrimary, persist, type Replica, sendFrame } from './replica.ts';
 import { admit, authenticateRelayed, discard, isEndorsed, isProvable } from './requests.ts';
 import { sessionOf } from './sessions.ts';
-import { awaitsLostState, type OwnCommit, type PbftState, type Pending, type Slot, slotAt } from './state.ts';
+import {
+  awaitsLostState,
+  type OwnCommit,
+  type PbftState,
+  type Pending,
+  type Slot,
+  slotAt,
+  windowStart,
+} from './state.ts';
 
 /** The most empty batches in flight. They cost little, so they may exceed the pipeline. */
 const EMPTY_BATCHES_MAX = 16;
@@ -32,7 +41,7 @@ export function propose(replica: Replica): void {
   if (!durable.isActive || !isPrimary(replica) || !isSynchronized(state.clock, settings)) return;
   if (awaitsLostState(state)) return;
   // The last interval of the window stays free, because a backup may learn of a stable checkpoint later than the primary.
-  const highest = durable.stable.sequence + settings.logWindow - settings.checkpointInterval;
+  const highest = windowStart(state) + settings.logWindow - settings.checkpointInterval;
   for (;;) {
     const sequence = Math.max(state.lastProposed, state.lastExecuted, durable.stable.sequence) + 1;
     const isFilling = sequence <= fillsTo;
@@ -46,6 +55,7 @@ export function propose(replica: Replica): void {
       logTime(state.clock, replica.now),
       chosen.map(({ request }) => request),
       cryptography,
+      permitFor(state, sequence),
     );
     const body = serialize(settings.group, settings.self, {
       kind: 'pre-prepare',
@@ -189,6 +199,7 @@ export function prePrepare(replica: Replica, sequence: number, digest: string, h
   const batch = header === null ? undefined : slot.batches.get(digest);
   slot.proposal = { digest, header, phase: 'pre-prepared' };
   state.lastProposed = Math.max(state.lastProposed, sequence);
+  if (batch?.permit !== undefined) state.lastPermit = Math.max(state.lastPermit ?? 0, sequence);
   persist(replica, {
     kind: 'accepted',
     sequence,
@@ -200,7 +211,9 @@ export function prePrepare(replica: Replica, sequence: number, digest: string, h
   });
   if (!isPrimary(replica)) {
     slot.prepares.set(settings.self, { view, digest });
-    broadcastVote(replica, { kind: 'prepare', view, sequence, digest });
+    // A new view does not vote again on the whole of a long log. A peer that needs such a vote stalls, and is sent it.
+    const isOld = slot.committed === digest && sequence <= windowStart(state);
+    if (!isOld) broadcastVote(replica, { kind: 'prepare', view, sequence, digest });
   }
   tryPrepare(replica, sequence, slot);
 }

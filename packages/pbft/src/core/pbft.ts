@@ -33,7 +33,7 @@ import { trimRetained } from './retention.ts';
 import { onStatus, startPeriod } from './retransmission.ts';
 import { RULES, type Rules } from './rules.ts';
 import type { Pbft, PbftRequest, PbftResult } from './shape.ts';
-import { createState, isSaveDue, needsState, upgradeState } from './state.ts';
+import { createState, isSaveDue, needsState, upgradeState, windowStart } from './state.ts';
 import { advanceTransfer, onFetchState, onStable, onState, retryTransfer } from './state-transfer.ts';
 import { statusMessage, statusOf } from './status.ts';
 import { announceViewChange, followWantedViews, onNewView, onViewChange, runViewTimer } from './view-change.ts';
@@ -73,7 +73,9 @@ export function pbftWith(cryptographyOf: CryptographyOf, rules: Rules): Core<Pbf
     init(options, durable = emptyDurable()) {
       const settings = pbftSettings(options);
       checkOwner(durable, settings);
-      return createState(settings, durable, cryptographyFor(settings));
+      const state = createState(settings, durable, cryptographyFor(settings));
+      if ((options.checkpointInterval ?? options.logWindow ?? null) === null) state.consents = new Map();
+      return state;
     },
     step(state, event, out) {
       if (state.catchUp === undefined) upgradeState(state);
@@ -203,7 +205,8 @@ function onFillInterval(
   { state, settings: { checkpointInterval }, durable, out }: Replica,
   id: RequestId | null,
 ): void {
-  if (state.lastExecuted > durable.stable.sequence) state.fillsTo = durable.stable.sequence + checkpointInterval;
+  if (state.lastExecuted > durable.stable.sequence) state.fillsTo = windowStart(state) + checkpointInterval;
+  if (state.interval !== undefined && state.lastExecuted > state.interval.start) state.interval.isEnding = true;
   out.reply(id, { kind: 'status', status: statusOf(state) });
 }
 

@@ -8,7 +8,7 @@
 import type { Effects, NodeId, RequestId, Ticks } from '@troupe/protocol';
 import type { ClientRequest } from './batch.ts';
 import type { Cryptography } from './cryptography.ts';
-import { applyChange, type Change, type PbftDurable, RECORD_VERSION } from './durable.ts';
+import { applyChange, type Change, type PbftDurable, PERMIT_RECORD_VERSION, RECORD_VERSION } from './durable.ts';
 import { encodeFrame, seal, serialize } from './frames.ts';
 import type { Message } from './messages.ts';
 import { type PbftSettings, primaryOf } from './options.ts';
@@ -52,9 +52,10 @@ export function persist({ state, settings, durable }: Replica, change: Change): 
 }
 
 /** Ends a step by writing its changes as one record. */
-export function writeRecord({ state: { disk }, durable, out }: Replica): void {
+export function writeRecord({ state: { disk, lastPermit = 0 }, durable, out }: Replica): void {
   if (disk.changes.length === 0) return;
-  const record = { version: RECORD_VERSION, number: ++durable.records, changes: disk.changes };
+  const version = lastPermit > durable.stable.sequence ? PERMIT_RECORD_VERSION : RECORD_VERSION;
+  const record = { version, number: ++durable.records, changes: disk.changes };
   disk.changes = [];
   disk.unacknowledged.push(record);
   if (!disk.hasFailed) out.persist(record.number, record);

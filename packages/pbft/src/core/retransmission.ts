@@ -7,14 +7,16 @@ import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { startRetransmission, takeRetransmission } from '@troupe/state-machine';
 import { committedAt, reportExecuted } from './catch-up.ts';
+import { noteConsent } from './checkpoint-interval.ts';
 import { decode, encodeFrame } from './frames.ts';
 import { isSynchronized, observeClock } from './log-clock.ts';
 import type { MessageOf } from './messages.ts';
+import { primaryOf } from './options.ts';
 import { sendingTicks } from './pacing.ts';
 import { broadcast, isPrimary, type Replica, send, sendFrame } from './replica.ts';
 import { suspect } from './requests.ts';
 import { certificateUpTo, offerCheckpoint, trackPeer } from './retention.ts';
-import { needsState, type Slot } from './state.ts';
+import { needsState, type PbftState, type Slot } from './state.ts';
 import { statusMessage } from './status.ts';
 import { announceViewChange, onWantedView } from './view-change.ts';
 
@@ -38,7 +40,8 @@ export function startPeriod(replica: Replica): void {
   state.period.endorsed.clear();
   state.period.isBehind = false;
   if (++state.periods % IDLE_STATUS_PERIODS === 0 || isBusy) broadcast(replica, statusMessage(replica));
-  if (!isPrimary(replica)) announceViewChange(replica);
+  if (!durable.isActive && !isPrimary(replica) && mayAnnounce(replica, primaryOf(settings, durable.view)))
+    announceViewChange(replica);
 }
 
 export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'status'>): void {
@@ -47,6 +50,7 @@ export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'stat
   onWantedView(replica, peer, status.wantedView);
   for (const client of status.suspects) suspect(replica, client);
   trackPeer(replica, peer, status);
+  noteConsent(replica, peer, status);
   if (
     status.lastExecuted > state.lastExecuted ||
     status.stable > durable.stable.sequence ||
@@ -62,7 +66,7 @@ export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'stat
   if (executed <= (state.period.helped.get(peer) ?? -1)) return;
   state.period.helped.set(peer, executed);
   if (status.isStarting) send(replica, peer, statusMessage(replica));
-  if (missesView && durable.announcement !== null && rules.relaysNewView())
+  if (missesView && durable.announcement !== null && rules.relaysNewView() && mayAnnounce(replica, peer))
     sendFrame(replica, peer, durable.announcement);
   if (!status.isStalled) return;
   const position = Math.max(status.lastExecuted, status.stable);
@@ -70,10 +74,16 @@ export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'stat
   reportExecuted(replica, peer, position);
   if (!durable.isActive || !status.isActive || status.view !== durable.view) return;
   const first = Math.max(position, durable.stable.sequence) + 1;
-  for (let sequence = first; sequence < first + RESENT_SLOTS_MAX.value; sequence++) {
+  for (let sequence = first, end = first + resentSlots(state, first); sequence < end; sequence++) {
     const slot = state.slots.get(sequence);
     if (slot !== undefined) resendVotes(replica, peer, sequence, slot);
   }
+}
+
+/** A group that has restarted commits its whole log again. In a long log, the steps grow as the peer advances. */
+function resentSlots({ durable, settings: { logWindow } }: PbftState, first: number): number {
+  const advance = durable.log.size > logWindow ? first - durable.stable.sequence : 0;
+  return Math.max(RESENT_SLOTS_MAX.value, Math.min(advance, logWindow));
 }
 
 function resendCheckpoints(replica: Replica, peer: NodeId, status: MessageOf<'status'>, position: number): void {
@@ -110,12 +120,16 @@ function resendVotes(replica: Replica, peer: NodeId, sequence: number, slot: Slo
     send(replica, peer, { kind: 'commit', view, sequence, digest });
 }
 
-/** A large batch is resent only when its earlier copies have had time to arrive, and less often each time. */
-function mayResend({ settings, now }: Replica, peer: NodeId, slot: Slot, bytes: number): boolean {
+function mayAnnounce(replica: Replica, peer: NodeId): boolean {
+  return mayResend(replica, peer, replica.state, replica.durable.announcement?.length ?? 0);
+}
+
+/** A large message is resent only when its earlier copies have had time to arrive, and less often each time. */
+function mayResend({ settings, now }: Replica, peer: NodeId, owner: Pick<Slot, 'resends'>, bytes: number): boolean {
   const ticks = sendingTicks(bytes, settings.nodes.length - 1);
   if (ticks === 0) return true;
-  slot.resends ??= new Map();
-  const resend = slot.resends.get(peer) ?? startRetransmission(now, ticks);
-  slot.resends.set(peer, resend);
+  owner.resends ??= new Map();
+  const resend = owner.resends.get(peer) ?? startRetransmission(now, ticks);
+  owner.resends.set(peer, resend);
   return takeRetransmission(resend, now, ticks);
 }

@@ -1,5 +1,6 @@
 /** A replica's state, and how it is rebuilt from the durable part after a restart. */
 import type { NodeId, RequestId } from '@troupe/protocol';
+import { type Threshold, threshold } from '@troupe/protocol/internal';
 import type { Assembly, Receivers, Retransmission } from '@troupe/state-machine';
 import { type Batch, type ClientRequest, parseBatch } from './batch.ts';
 import type { Verifier } from './cryptography.ts';
@@ -8,6 +9,9 @@ import { createLogClock, type LogClock } from './log-clock.ts';
 import type { ViewChange } from './new-view.ts';
 import type { PbftSettings } from './options.ts';
 import type { SessionTable } from './sessions.ts';
+
+/** A group skips checkpoints for at most this many batches. It bounds a view change and the replay after a restart. */
+export const INTERVAL_MAX: Threshold = threshold('pbft.checkpoint-interval.max', 4_096, [8, 16]);
 
 /** The state of one replica. Use a `status` request instead of reading it: its layout is not part of the API. */
 export interface PbftState {
@@ -40,6 +44,12 @@ export interface PbftState {
   saveFrom?: number | undefined;
   /** As the primary, the replica orders empty batches up to this checkpoint. */
   fillsTo?: number;
+  /** Absent before the first checkpoint. */
+  interval?: Interval;
+  /** The signatures of the replicas that consent to skipping checkpoints. Absent if this replica does not. */
+  consents?: Map<NodeId, string>;
+  /** The highest sequence number of a stored batch that has a permit. */
+  lastPermit?: number;
   /** The sequence number of the local snapshot, until the replay has been compared with it. */
   resumesAt?: number | undefined;
 
@@ -67,6 +77,8 @@ export interface PbftState {
   readonly wantedViews: Map<NodeId, number>;
   /** Each replica's latest VIEW-CHANGE for a view in which this replica is the primary. */
   readonly viewChanges: Map<NodeId, ViewChange>;
+  /** The timeouts of a large VIEW-CHANGE or NEW-VIEW, by recipient. */
+  resends?: Map<NodeId, Retransmission>;
   /** The view-change timer: the request or sequence number that it watches, and the periods that it has run. */
   watched: string | null;
   waited: number;
@@ -79,6 +91,18 @@ export interface PbftState {
   idlePeriods: number;
   /** What happened in this period, to limit each kind of response to one per period. */
   readonly period: { readonly helped: Map<NodeId, number>; readonly endorsed: Set<string>; isBehind: boolean };
+}
+
+/** @internal The batches since the replica's latest checkpoint. */
+export interface Interval {
+  /** The sequence number of that checkpoint, and the size of the machine's snapshot in it. */
+  readonly start: number;
+  readonly stateBytes: number;
+  logBytes: number;
+  /** The sequence number of the last checkpoint that was skipped. */
+  skipped?: number;
+  /** Whether the host has asked for a checkpoint. As the primary, the replica then adds no permit. */
+  isEnding?: boolean;
 }
 
 /** @internal */
@@ -224,6 +248,7 @@ export function createState(settings: PbftSettings, durable: PbftDurable, verifi
     for (const [digest, { view, header, batch: bytes }] of accepted) {
       const batch = bytes === null ? undefined : parseBatch(bytes, settings, verifier, 'accepted');
       if (batch !== undefined) slot.batches.set(digest, batch);
+      if (batch?.permit !== undefined) state.lastPermit = Math.max(state.lastPermit ?? 0, sequence);
       if (view !== durable.view) continue;
       slot.proposal = { digest, header, phase: prepared?.view === view ? 'prepared' : 'pre-prepared' };
       slot.prepares.set(settings.self, { view, digest });
@@ -271,8 +296,28 @@ export function slotAt({ slots }: PbftState, sequence: number): Slot {
   return slot;
 }
 
-export function isBetweenWatermarks({ durable, settings }: PbftState, sequence: number): boolean {
-  return sequence > durable.stable.sequence && sequence <= durable.stable.sequence + settings.logWindow;
+/**
+ * Returns the sequence number that the high watermark is `logWindow` above. It is the stable checkpoint, or the last one
+ * that was skipped directly after it. A faulty primary therefore cannot fill a longer window with batches that never execute.
+ */
+export function windowStart({ durable: { stable, snapshots }, interval, settings }: PbftState): number {
+  if (interval === undefined || interval.start <= stable.sequence)
+    return Math.max(stable.sequence, interval?.skipped ?? 0);
+  let next = interval.start;
+  for (const { sequence, isLocal } of snapshots.values())
+    if (sequence > stable.sequence && !isLocal) next = Math.min(next, sequence);
+  return Math.max(stable.sequence, next - settings.checkpointInterval);
+}
+
+/** The greatest distance between the watermarks. */
+export function windowMax({ logWindow }: PbftSettings): number {
+  return logWindow + INTERVAL_MAX.value;
+}
+
+/** After a restart or a view change, the log may already reach further than the replica's own window. */
+export function isBetweenWatermarks(state: PbftState, sequence: number): boolean {
+  if (sequence <= state.durable.stable.sequence) return false;
+  return state.durable.log.has(sequence) || sequence <= windowStart(state) + state.settings.logWindow;
 }
 
 /** True if the replica lacks the state of its stable checkpoint. It executes nothing until a transfer completes. */

@@ -1,4 +1,5 @@
 /** Reports a replica's progress: to its peers in status messages, and to its host. */
+import { ownConsent } from './checkpoint-interval.ts';
 import { isSynchronized } from './log-clock.ts';
 import type { MessageOf } from './messages.ts';
 import { primaryOf } from './options.ts';
@@ -7,7 +8,8 @@ import { missingSealVotes } from './sealing.ts';
 import type { PbftStatus } from './shape.ts';
 import { isStalled, needsState, type PbftState } from './state.ts';
 
-export function statusMessage({ state, settings, durable, now }: Replica): MessageOf<'status'> {
+export function statusMessage(replica: Replica): MessageOf<'status'> {
+  const { state, settings, durable, now } = replica;
   return {
     kind: 'status',
     view: durable.view,
@@ -18,7 +20,7 @@ export function statusMessage({ state, settings, durable, now }: Replica): Messa
     isStalled: isStalled(state),
     isStarting: !isSynchronized(state.clock, settings),
     time: Math.max(0, now + state.clock.own),
-    suspects: [...state.suspects].sort(),
+    suspects: [...state.suspects].sort().concat(ownConsent(replica)),
   };
 }
 

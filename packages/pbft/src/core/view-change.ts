@@ -18,7 +18,7 @@ import { primaryOf } from './options.ts';
 import { prePrepare } from './ordering.ts';
 import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, isPrimary, persist, type Replica, sendFrame, sign } from './replica.ts';
-import { isStalled, needsState, type PbftState } from './state.ts';
+import { isStalled, needsState, type PbftState, windowMax } from './state.ts';
 import { askForView } from './status.ts';
 
 /**
@@ -51,10 +51,12 @@ function blockedSequence(state: PbftState): string | null {
   return pending.size > 0 && lastPrepared > lastExecuted && isStalled(state) ? `#${lastExecuted + 1}` : null;
 }
 
-/** The primary gets extra time to send the pending requests, up to the size of one batch. */
+/** The primary gets extra time to send the pending requests, up to the size of one batch, or to send its NEW-VIEW. */
 function timeoutOf({ state, settings, durable }: Replica): number {
+  if (!durable.isActive)
+    return settings.viewChangeTicks + sendingTicks(durable.announcement?.length ?? 0, settings.nodes.length ** 2);
   let bytes = 0;
-  if (durable.isActive) for (const usage of state.usage.values()) bytes += usage.bytes;
+  for (const usage of state.usage.values()) bytes += usage.bytes;
   return settings.viewChangeTicks + sendingTicks(Math.min(bytes, settings.requestBytesMax), settings.nodes.length);
 }
 
@@ -126,7 +128,7 @@ function validate(replica: Replica, message: MessageOf<'view-change'>, frame: Ui
   if (frame.length > viewChangeBytesMax(settings)) return undefined;
   const stable = openCertificate(message.certificate, settings, rules.quorum(settings), cryptography);
   const viewChange = stable && { message, stable, frame };
-  return viewChange !== undefined && hasValidSets(viewChange, settings.logWindow) ? viewChange : undefined;
+  return viewChange !== undefined && hasValidSets(viewChange, windowMax(settings)) ? viewChange : undefined;
 }
 
 export function onViewChange(
@@ -192,6 +194,7 @@ function storeView(replica: Replica, view: number, isActive: boolean, announceme
   const current = replica.durable.view;
   assert(isActive ? !hasEntered(replica, view) : view > current, 'the view to advance', { view, current, isActive });
   persist(replica, { kind: 'view', view, isActive, announcement });
+  replica.state.resends?.clear();
 }
 
 function hasEntered({ durable }: Replica, view: number): boolean {

@@ -5,6 +5,7 @@ import { type CheckRequest, codeOf, ReplayCheck, RestoreCheck } from '@troupe/re
 import type { OpenStore } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
+import { isAtCheckpoint } from '../core/checkpoint-interval.ts';
 import type { PbftState } from '../core/state.ts';
 import type { PbftCommand, PbftResult } from '../index.ts';
 import type { Running } from './replica-machine.ts';
@@ -39,8 +40,7 @@ export function replayChecks(
   const onSnapshot = ({ length }: Uint8Array): void => {
     restoreCheck.snapshotBytes = length;
     agreedPosition();
-    const { lastExecuted: sequence, settings } = core;
-    if (sequence % settings.checkpointInterval === 0) checkpoint = { sequence, position };
+    if (isAtCheckpoint(core)) checkpoint = { sequence: core.lastExecuted, position };
   };
   return {
     answer(request: CheckRequest | { readonly kind: 'agreed-position' } | undefined) {

@@ -4,6 +4,7 @@
  */
 
 import { defineSimulation, type Properties, type View } from '@troupe/sim';
+import { windowMax, windowStart } from '../core/state.ts';
 import { SAFETY_TICKS, startClients } from './clients.ts';
 import { exploration } from './exploration.ts';
 import { simulatedMachine } from './machine.ts';
@@ -55,9 +56,14 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
     'view changes stop after the faults end': ({ observed: { lateViews, nodes } }) =>
       lateViews.size <= 2 * faultsOf(nodes) + 4 || `${lateViews.size} view changes`,
   },
-  sometimes: properties(Object.keys(MILESTONES) as (keyof typeof MILESTONES)[], (name, { observed }) =>
-    observed.reached.has(MILESTONES[name]),
-  ),
+  sometimes: {
+    ...properties(Object.keys(MILESTONES) as (keyof typeof MILESTONES)[], (name, { observed }) =>
+      observed.reached.has(MILESTONES[name]),
+    ),
+    'a checkpoint is skipped': ({ nodes }) => nodes.some(({ state }) => state.interval?.skipped !== undefined),
+    'a view changes while the log is longer than logWindow': ({ nodes }) =>
+      nodes.some(({ state: { durable, settings } }) => !durable.isActive && durable.log.size > settings.logWindow),
+  },
   exploration,
   eventually: {
     'a lagging replica catches up while writes continue': ({ observed: { reached } }) =>
@@ -74,8 +80,11 @@ function properties<Name extends string>(
 }
 
 function isLogBounded({ nodes }: PbftView): boolean | string {
-  for (const { id, state } of nodes)
-    if (state.slots.size > state.settings.logWindow) return `${id} has ${state.slots.size} slots`;
+  for (const { id, state } of nodes) {
+    const { slots, settings, durable } = state;
+    const window = windowStart(state) - durable.stable.sequence + settings.logWindow;
+    if (slots.size > Math.min(window + durable.log.size, windowMax(settings))) return `${id} has ${slots.size} slots`;
+  }
   return true;
 }
 

@@ -109,6 +109,8 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
   const core = byzantine(cryptographyOf, behavioursOf, { core: correct });
   return {
     ...core,
+    // The drawn interval stands for the default, so checkpoints are skipped if the seed makes the machine's state count as large.
+    init: (options, durable) => Object.assign(core.init(options, durable), { consents: new Map() }),
     step(state, event, out) {
       if (event.kind === 'request' && event.request.kind === 'report') return;
       const inner = out as Effects<Pbft>;

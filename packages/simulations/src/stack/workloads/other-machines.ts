@@ -14,5 +14,5 @@ const machine: typeof original = {
 export const RaftStore = defineRaft(import.meta, 'RaftStore', machine);
 export const PaxosStore = definePaxos(import.meta, 'PaxosStore', machine);
 export const PbftStore = definePbft(import.meta, 'PbftStore', machine, {
-  pbft: { checkpointInterval: 32, chunkBytes: 32 * 1024 },
+  pbft: { chunkBytes: 32 * 1024 },
 });

@@ -1,4 +1,4 @@
-/** A PBFT key-value store with four correct replicas, and frequent checkpoints. */
+/** A PBFT key-value store with four correct replicas. A seed may shorten the default checkpoint interval. */
 import * as pbft from '@troupe/pbft/service';
 import { defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
@@ -12,7 +12,7 @@ import {
 } from './replicated-store.ts';
 
 export const PbftStore = pbft.definePbft(import.meta, 'PbftStore', pbft.keyValue(), {
-  pbft: { checkpointInterval: 32, chunkBytes: 32 * 1024 },
+  pbft: { chunkBytes: 32 * 1024 },
 });
 
 const REPLICAS = [...THREE, 'd'];
