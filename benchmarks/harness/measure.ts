@@ -107,7 +107,7 @@ export async function measure(
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
     const idleSince = performance.now();
-    if (sample % SAMPLES_PER_TURN === 0) await turn?.();
+    if (sample % SAMPLES_PER_TURN === 0 || workload.samplesMax !== undefined) await turn?.();
     if (sample === 0 && workload.fixed !== true) await warmAgain(bench, count, performance.now() - idleSince);
     if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));

@@ -15,7 +15,7 @@ export interface Workload {
   readonly warmsAfter?: number;
   /** Whether each sample is a single random observation. More samples are then taken, to show the distribution. */
   readonly isDraw?: boolean;
-  /** The most samples to take, for a workload whose samples are long. */
+  /** The most samples to take, for a workload whose samples are so long that each needs a turn of its own. */
   readonly samplesMax?: number;
   /** Whether preparing it takes so long that a quick run skips it, unless `--workload` names it. */
   readonly isSlow?: boolean;

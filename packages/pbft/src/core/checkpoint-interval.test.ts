@@ -120,7 +120,7 @@ describe('a log that is longer than logWindow', { timeout: 60_000 }, () => {
   it('ends at the high watermark while no checkpoint becomes stable', () => {
     const { cluster, write, writeUntil } = group();
     cluster.delivers = ({ message }) => message.kind !== 'checkpoint';
-    while (cluster.sentOf('checkpoint', 1).length < 2) writeUntil(cluster.state(1).lastExecuted + K);
+    while (cluster.sentOf('checkpoint', 1).at(-1)?.sequence === K) writeUntil(cluster.state(1).lastExecuted + K);
     const unstable = cluster.state(1).lastExecuted;
     writeUntil(unstable + 2 * K);
     const results = write(1);

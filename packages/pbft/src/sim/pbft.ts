@@ -40,6 +40,7 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
   core: simulatedCore(),
   nodes: [4, 7],
   options: replicaOptions,
+  variesThresholds: true,
   machine: simulatedMachine,
   // A replica that recovers from its disk is not faulty, so all may be down at once. The `silent` behaviour covers permanent crashes.
   faults: {
