@@ -75,3 +75,14 @@ it('gives up a long comparison when its time is over', () => {
   const rows = () => Array.from({ length: 100_000 }, (_, id) => ({ id }));
   expect(differenceOf(rows(), rows(), () => true)?.kind).toBe('hidden');
 });
+
+it('treats a getter that throws as a field without a value', () => {
+  const state = {
+    total: 0,
+    get mean(): number {
+      throw new Error('There are no values.');
+    },
+  };
+  expect(differenceOf(state, { total: 0 })).toBeUndefined();
+  expect(differenceOf(state, { total: 1 })).toMatchObject({ kind: 'changed' });
+});

@@ -130,8 +130,14 @@ function addFields(original: object, restored: object, add: Add): void {
     if (!Object.hasOwn(original, key)) add(key, undefined, fieldOf(restored, key));
 }
 
-const fieldOf = (value: object, key: PropertyKey): unknown =>
-  Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined;
+function fieldOf(value: object, key: PropertyKey): unknown {
+  try {
+    return Object.hasOwn(value, key) ? Reflect.get(value, key) : undefined;
+  } catch {
+    // A getter that throws has no value to lose.
+    return undefined;
+  }
+}
 
 function pathOf(pair: Pair): string {
   const keys: string[] = [];
