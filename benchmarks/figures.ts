@@ -1,5 +1,5 @@
 /**
- * `node benchmarks/figures.ts FILE …` writes docs/figures.md, its chart and the README's ratios from the files of
+ * `node benchmarks/figures.ts FILE …` writes docs/figures.md, its chart and the README's table from the files of
  * `npm run bench -- --json FILE`.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,8 @@ import { figuresPage, latestRows } from './harness/figures-page.ts';
 import { parseOptions } from './harness/options.ts';
 import { plan } from './harness/plan.ts';
 import { ratioChart } from './harness/ratio-chart.ts';
-import { CHART_PATH, compare, ratiosSection } from './harness/ratios.ts';
+import { CHART_PATH, compare } from './harness/ratios.ts';
+import { readmeTable } from './harness/readme-table.ts';
 import type { Document } from './harness/result.ts';
 import { loadSubjects } from './subjects/registry.ts';
 
@@ -39,5 +40,5 @@ const comparisons = compare(results);
 writeFileSync(join(ROOT, 'docs/figures.md'), figuresPage(runs, subjects));
 writeFileSync(join(ROOT, 'docs', CHART_PATH), ratioChart(comparisons));
 const readme = join(ROOT, 'README.md');
-const section = `<!-- figures -->\n\n${ratiosSection(comparisons, 'docs/')}\n\n<!-- /figures -->`;
+const section = `<!-- figures -->\n\n${readmeTable(results)}\n\n<!-- /figures -->`;
 writeFileSync(readme, readFileSync(readme, 'utf8').replace(/<!-- figures -->.*<!-- \/figures -->/s, section));

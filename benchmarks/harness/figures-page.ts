@@ -34,7 +34,7 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
       "Every Troupe system has `defaults: '0.4'`. " +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
-    ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons, '')]),
+    ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons)]),
     ...suites.map((suite) => section(suite, results, ordered, first.machine)),
     '## Subjects',
     ordered.map(({ name, note }) => `- **${name}**: ${note}`).join('\n'),
@@ -86,7 +86,7 @@ function section(
     row(['---', ...columns.map(() => '---:')]),
     ...rows,
     '',
-    ...workloads.map(({ name, about }) => `- \`${name}\`: ${about}`),
+    ...workloads.map(({ name, about, results: [main] }) => `- \`${main?.name ?? name}\`: ${about}`),
   ].join('\n');
 }
 

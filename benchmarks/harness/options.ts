@@ -25,7 +25,7 @@ Suites: ${SUITE_NAMES.join(', ')} (default: all)
 Options:
   --quick            few, short samples: at most 90 seconds a suite
   --smoke            one sample of one subject for each workload, only to check that it runs
-  --headline         only the workloads and subjects of the README's table
+  --headline         only the workloads and subjects that docs/figures.md publishes
   --first            only the first workload of each suite
   --subject NAME     only this subject (may be repeated, or separated by commas);
                      a name also selects its variants, such as "troupe:async" for "troupe"

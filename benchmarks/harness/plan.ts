@@ -1,5 +1,5 @@
 import type { Subject } from '../subjects/subject.ts';
-import { comparedSubjects } from '../workloads/headlines.ts';
+import { publishedSubjects } from '../workloads/headlines.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { SuiteName, Workload } from '../workloads/workload.ts';
 import type { Options } from './options.ts';
@@ -21,7 +21,7 @@ export function plan(options: Options, subjects: readonly Subject[]): readonly J
     SUITES[suite].slice(0, options.first ? 1 : undefined).flatMap((workload) => {
       const able = subjects.filter((subject) => subject.suites[suite]?.[workload.name] !== undefined);
       const names = able.map(({ name }) => name);
-      const chosen = options.headline ? comparedSubjects(suite, names) : names;
+      const chosen = options.headline ? publishedSubjects(suite, workload.name, names) : names;
       return able.filter(({ name }) => chosen.includes(name)).map((subject): Job => ({ suite, workload, subject }));
     }),
   );

@@ -21,16 +21,16 @@ const LOCAL = run('local', {
 const RAFT = run('raft', { 'put-durable-64': { troupe: 10, etcd: 1 }, 'put-durable-1': { troupe: 1, etcd: 10 } });
 
 test('shows the lowest and the highest ratio of a suite, among the subjects of the headline', () => {
-  expect(ratiosSection(compare(LOCAL), '')).toContain(
+  expect(ratiosSection(compare(LOCAL))).toContain(
     '| Actors on one thread | Erlang | **0.5×** `ping-pong`, `troupe:async` | **8×** `big` |',
   );
 });
 
 test('marks a ratio whose samples overlap', () => {
   const close = compare(run('tasks', { 'cpu-10ms': { troupe: 11, piscina: 10 } }));
-  expect(ratiosSection(close, '')).toMatch(/\*\*≈1.1×\*\*.*\n≈ The samples overlap/s);
+  expect(ratiosSection(close)).toMatch(/\*\*≈1.1×\*\*.*\n≈ The samples overlap/s);
   expect(ratioChart(close)).toContain('>≈1.1×<');
-  expect(ratiosSection(compare(LOCAL), '')).not.toContain('≈');
+  expect(ratiosSection(compare(LOCAL))).not.toContain('≈');
 });
 
 test('inverts the ratio of a duration, so that a longer one is below 1', () => {
@@ -39,8 +39,8 @@ test('inverts the ratio of a duration, so that a longer one is below 1', () => {
 });
 
 test('marks a peer that is behind sockets while Troupe is not, and explains the mark', () => {
-  expect(ratiosSection(compare(RAFT), '')).toMatch(/\| etcd † \|.*\n† The peer is a server behind/s);
-  expect(ratiosSection(compare(LOCAL), '')).not.toContain('†');
+  expect(ratiosSection(compare(RAFT))).toMatch(/\| etcd † \|.*\n† The peer is a server behind/s);
+  expect(ratiosSection(compare(LOCAL))).not.toContain('†');
 });
 
 test('draws ten times better and ten times worse equally far from 1×', () => {

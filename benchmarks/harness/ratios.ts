@@ -1,4 +1,4 @@
-/** Computes the headline ratios, and renders them for the README and docs/figures.md. */
+/** Computes the headline ratios, and renders them for docs/figures.md. */
 import { HEADLINES, type Headline } from '../workloads/headlines.ts';
 import { SUITES } from '../workloads/suites.ts';
 import type { Result } from './result.ts';
@@ -46,12 +46,15 @@ function ratiosOf(results: readonly Result[], { suite, subjects, peer }: Headlin
     return row
       .filter(({ subject }) => subjects.includes(subject))
       .map((ours) => {
-        const [a, b] = main?.better === 'lower' ? [theirs, ours] : [ours, theirs];
         const variant = ours.subject === subjects[0] ? '' : `, \`${ours.subject}\``;
         const label = `\`${ours.workload}\`${variant}`;
-        return { value: a.median / b.median, min: a.min / b.max, max: a.max / b.min, label };
+        return main?.better === 'lower' ? ratioOf(theirs, ours, label) : ratioOf(ours, theirs, label);
       });
   });
+}
+
+export function ratioOf(a: Result, b: Result, label: string): Ratio {
+  return { value: a.median / b.median, min: a.min / b.max, max: a.max / b.min, label };
 }
 
 const rounded = (value: number): number => Number(value.toPrecision(2));
@@ -67,8 +70,8 @@ export function times(value: number): string {
   return `${rounded(value)}×`;
 }
 
-/** Returns the chart, the table and its notes as Markdown. `docs` is the path from the page to `docs/`. */
-export function ratiosSection(comparisons: readonly Comparison[], docs: string): string {
+/** Returns the chart, the table and its notes as Markdown. */
+export function ratiosSection(comparisons: readonly Comparison[]): string {
   const cell = (ratio: Ratio) => `**${marked(ratio)}** ${ratio.label}`;
   const table = [
     '| Workloads | Compared with | Lowest | Highest |',
@@ -78,14 +81,18 @@ export function ratiosSection(comparisons: readonly Comparison[], docs: string):
         `| ${title} | ${peer} | ${cell(lowest)} | ${highest === lowest ? 'the only workload' : cell(highest)} |`,
     ),
   ];
-  const sockets = `${SOCKETS_MARK} The peer is a server behind loopback sockets, while Troupe runs in the client's process. This favours Troupe.`;
   return [
-    'Each row has the lowest and the highest ratio among all workloads of a suite that both sides run. A ratio compares two medians of one run, for the first result of a workload. `active-bytes` measures memory, and the others speed. Troupe is better above 1×, and worse below it.',
-    `![The ratios of the following table on a logarithmic scale](${docs}${CHART_PATH})`,
+    'Each row shows the worst and the best workload for Troupe, among all that both sides run. For example, 2× means that Troupe did twice as much work a second as the peer in the same run, or took half the time. For `active-bytes`, it means half the memory.',
+    `![The ratios of the following table on a logarithmic scale](${CHART_PATH})`,
     table.join('\n'),
-    ...(comparisons.some(({ lowest, highest }) => includesOne(lowest) || includesOne(highest))
-      ? ['≈ The samples overlap, so the measurement does not show which is better.']
-      : []),
-    ...(comparisons.some(({ peer }) => peer.endsWith(SOCKETS_MARK)) ? [sockets] : []),
+    ...footnotes(table.join()),
   ].join('\n\n');
+}
+
+/** Explains the marks that a table uses. */
+export function footnotes(table: string): string[] {
+  return [
+    '≈ The samples overlap, so neither side is clearly better.',
+    `${SOCKETS_MARK} The peer is a server behind loopback sockets, which favours Troupe.`,
+  ].filter((note) => table.includes(note.charAt(0)));
 }

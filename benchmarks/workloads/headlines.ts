@@ -1,5 +1,5 @@
 /**
- * The comparisons in the README's table and chart. `npm run bench -- --headline` measures only these. A headline covers
+ * The comparisons that docs/figures.md publishes. `npm run bench -- --headline` measures only these. A headline covers
  * every workload of its suite that both sides run, so that a weak result cannot be left out.
  */
 import type { SuiteName } from './workload.ts';
@@ -66,10 +66,45 @@ export const HEADLINES: readonly Headline[] = [
     peer: 'hashicorp:packed',
     peerTitle: 'hashicorp/raft, packed puts',
   },
+  {
+    title: 'Raft on one thread',
+    suite: 'raft',
+    subjects: ['troupe:one-thread'],
+    peer: 'hashicorp',
+    peerTitle: 'hashicorp/raft',
+  },
+  { title: 'PBFT', suite: 'pbft', subjects, peer: 'raft', peerTitle: "Troupe's Raft" },
+  {
+    title: 'PBFT with signatures',
+    suite: 'pbft',
+    subjects,
+    peer: 'limit:ed25519',
+    peerTitle: 'the limit of Ed25519',
+  },
+  {
+    title: 'DHT on threads',
+    suite: 'dht',
+    subjects: ['troupe', 'troupe:messages'],
+    peer: 'redis',
+    peerTitle: 'Redis',
+    onlyPeerUsesSockets: true,
+  },
 ];
 
-/** Returns the subjects that the headlines compare on a workload, out of those that can run it. */
-export function comparedSubjects(suite: SuiteName, able: readonly string[]): readonly string[] {
+/** Further published measurements, which are in no headline. */
+const OTHERS: readonly (readonly [SuiteName, workload: string, ...subjects: string[]])[] = [
+  ['spawn', 'first-reply', 'troupe', 'piscina'],
+  ['raft', 'first-put', 'troupe'],
+  ['snapshot', 'under-load', 'troupe'],
+];
+
+/** Returns the subjects whose figures are published for a workload, out of those that can run it. */
+export function publishedSubjects(suite: SuiteName, workload: string, able: readonly string[]): readonly string[] {
+  const [, , ...others] = OTHERS.find((other) => other[0] === suite && other[1] === workload) ?? [];
+  return [...comparedSubjects(suite, able), ...others];
+}
+
+function comparedSubjects(suite: SuiteName, able: readonly string[]): readonly string[] {
   return HEADLINES.filter((headline) => headline.suite === suite && able.includes(headline.peer)).flatMap(
     (headline) => {
       const ours = headline.subjects.filter((name) => able.includes(name));

@@ -43,7 +43,7 @@ export const SAVINA: readonly Workload[] = [
       'fibonacci',
       'actors/s',
       6 * FIBONACCI.actors,
-      `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently. In \`troupe\` and \`erlang\`, an actor sends its result one way and stops itself. In \`troupe:ask\` and \`erlang:otp\`, its parent asks for the result. The program of \`troupe\` has changed: up to 0.4, its figure was that of \`troupe:ask\`.`,
+      `Computes Fibonacci number ${FIBONACCI.n} with one actor for each call, twice concurrently. In \`troupe\` and \`erlang\`, an actor sends its result one way and stops itself. In \`troupe:ask\` and \`erlang:otp\`, its parent asks for the result.`,
     ),
     warmsAfter: 100 * FIBONACCI.actors,
   },

@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { loadSubjects } from '../subjects/registry.ts';
+import { parseOptions } from './options.ts';
+import { plan } from './plan.ts';
+import { readmeTable } from './readme-table.ts';
+
+test('shows the rate and the ratio of each row, from the measurements of --headline', async () => {
+  const { subjects } = await loadSubjects();
+  const results = plan(parseOptions(['--headline']), subjects).flatMap(({ suite, workload, subject }) =>
+    workload.results.map(({ name, unit }) => {
+      const median = subject.kind === 'troupe' ? 90 : 180;
+      return { suite, workload: name, subject: subject.name, unit, min: median, median, max: median, samples: 3 };
+    }),
+  );
+  const table = readmeTable(results);
+  expect(table).toContain('| Small tasks | 90.0 | **0.5×** piscina |');
+  expect(table).toContain('**90%** of the rate without');
+  expect(table).toMatch(/Redis † \|.*\n† The peer is a server/s);
+});
+
+test('names a measurement that is missing', () => {
+  expect(() => readmeTable([])).toThrow('The runs lack threads counting-small for the subject troupe.');
+});
