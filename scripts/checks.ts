@@ -48,7 +48,7 @@ export const CHECKS: readonly Check[] = [
     commands: [
       ['tsc', '-b', ...CHECKERS],
       ['tsc', '-p', 'tsconfig.check.json', ...CHECKERS],
-      ['tsc', '-p', 'packages/inspector/page'],
+      ['tsc', '-p', 'packages/tools/inspector/page'],
     ],
   },
   { name: 'format', commands: [['biome', 'check', '--error-on-warnings', '.']] },

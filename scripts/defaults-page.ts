@@ -1,11 +1,11 @@
 /** Generates the manual's page of defaults from the table. */
-import { BEHAVIOURS, type Behaviour } from '../packages/actors/src/defaults/behaviours.ts';
+import { BEHAVIOURS, type Behaviour } from '../packages/runtime/actors/src/defaults/behaviours.ts';
 
 export const DEFAULTS_PAGE_PATH = 'docs/reference/defaults.md';
 
 const INTRODUCTION = `# Defaults
 
-<!-- Generated from packages/actors/src/defaults/behaviours.ts by npm run fix. -->
+<!-- Generated from packages/runtime/actors/src/defaults/behaviours.ts by npm run fix. -->
 
 The \`defaults\` option chooses the release whose behaviour a program gets. Installing a later Troupe does not change it. Use \`'0.4'\` in a new program, as the rest of this manual does.
 

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { kindOfCode } from '../packages/protocol/src/error-kind.ts';
+import { kindOfCode } from '../packages/building-blocks/protocol/src/error-kind.ts';
 import type { Finding } from './finding.ts';
 import { isTestMaterial, type Package, ROOT, type SourceFile } from './workspace.ts';
 

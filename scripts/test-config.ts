@@ -18,14 +18,14 @@ const SINGLE_THREADED = [
  */
 const OWN_PROCESS = [
   // They depend on the code that the codec has generated so far.
-  'packages/codec/src/{code-generation,decode/decoder,values/shape-trie,encode/text-site}.test.ts',
+  'packages/runtime/codec/src/{code-generation,decode/decoder,values/shape-trie,encode/text-site}.test.ts',
   'test/cluster/code-generation.test.ts',
   // It writes to Array.prototype, which slows all later code.
-  'packages/codec/src/values/models.test.ts',
+  'packages/runtime/codec/src/values/models.test.ts',
   // They set a V8 flag, as the compute pool and the simulator's workers do. V8 then rejects all cached code.
-  'packages/sim/src/guards/{core-code,guards}.test.ts',
-  'packages/sim/src/run/explore-in-sandbox.test.ts',
-  'packages/threads/src/runtime/thread-gate.test.ts',
+  'packages/testing/sim/src/guards/{core-code,guards}.test.ts',
+  'packages/testing/sim/src/run/explore-in-sandbox.test.ts',
+  'packages/runtime/threads/src/runtime/thread-gate.test.ts',
   'test/actors/{placements,registered-classes}.test.ts',
   'test/codec/libraries.test.ts',
   'test/sim/{sim-test,processes/tickets}.test.ts',
@@ -48,9 +48,9 @@ const OWN_PROCESS = [
  * is faster, and runs the code as worker threads do.
  */
 const MOCK_MODULES = [
-  'packages/sim/src/run/interruptible-loops.test.ts',
-  'packages/storage/src/journal/journal-file.test.ts',
-  'packages/storage/src/platforms.test.ts',
+  'packages/testing/sim/src/run/interruptible-loops.test.ts',
+  'packages/runtime/storage/src/journal/journal-file.test.ts',
+  'packages/runtime/storage/src/platforms.test.ts',
   'test/actors/mistakes.test.ts',
   'test/entity/stores.test.ts',
   'test/lock/connect.test.ts',

@@ -2,9 +2,9 @@
  * A step of CI. Runs CI's seeds of the named simulations in one thread, because starting and warming up a simulator
  * costs more than a few seeds. So does the detailed check of determinism, which is left to `troupe sim`.
  */
-import { guardCores } from '../../packages/sim/src/guards/core-code.ts';
-import { chooserOf } from '../../packages/sim/src/run/strategy.ts';
-import { load } from '../../packages/simulations/src/runnable.ts';
+import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
+import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
+import { load } from '../../packages/testing/simulations/src/runnable.ts';
 import { seedsOf } from './simulations.ts';
 
 /** With fewer seeds, repeating one would take too large a share of the time. */

@@ -5,16 +5,16 @@
  * No seed has to keep its course. A service's seeds continue until its `sometimes` conditions are reached, and they
  * include the seeds that find its bugs. Arguments such as `stack` or `stack:cache` select simulations.
  */
-import { guardCores } from '../../packages/sim/src/guards/core-code.ts';
-import { type ProcessRunOutcome, runProcesses } from '../../packages/sim/src/index.ts';
-import { chooserOf } from '../../packages/sim/src/run/strategy.ts';
-import type { ServiceSimulation } from '../../packages/simulations/src/stack/focus.ts';
-import type { ServiceBug } from '../../packages/simulations/src/stack/method.bug.ts';
-import { MISTAKE_CONDITIONS } from '../../packages/simulations/src/stack/mistakes.ts';
-import * as stack from '../../packages/simulations/src/stack/stack.ts';
-import * as standalone from '../../packages/simulations/src/stack/standalone.ts';
-import { bugs as stackBugs } from '../../packages/simulations/src/stack.bug.ts';
-import { bugs as standaloneBugs } from '../../packages/simulations/src/standalone.bug.ts';
+import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
+import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim/src/index.ts';
+import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
+import type { ServiceSimulation } from '../../packages/testing/simulations/src/stack/focus.ts';
+import type { ServiceBug } from '../../packages/testing/simulations/src/stack/method.bug.ts';
+import { MISTAKE_CONDITIONS } from '../../packages/testing/simulations/src/stack/mistakes.ts';
+import * as stack from '../../packages/testing/simulations/src/stack/stack.ts';
+import * as standalone from '../../packages/testing/simulations/src/stack/standalone.ts';
+import { bugs as stackBugs } from '../../packages/testing/simulations/src/stack.bug.ts';
+import { bugs as standaloneBugs } from '../../packages/testing/simulations/src/standalone.bug.ts';
 import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
 
 const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;

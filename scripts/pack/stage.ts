@@ -13,7 +13,7 @@ import { JOINED, joinModules } from './join.ts';
 import { builtPath, publishManifest } from './publish-manifest.ts';
 
 /** This module builds the inspector's page. What ships is its result. */
-const PAGE_ASSETS = 'packages/inspector/src/page-assets.ts';
+const PAGE_ASSETS = 'packages/tools/inspector/src/page-assets.ts';
 
 /** Stages a package below `folder`, and returns the paths of its files there. */
 export async function stage(pack: Package, folder: string, root: string = ROOT): Promise<string[]> {

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
-import { RandomChooser } from '../../packages/sim/src/choices/random-chooser.ts';
+import { RandomChooser } from '../../packages/testing/sim/src/choices/random-chooser.ts';
 import { COMPILE_CACHE } from '../run-tool.ts';
 import { readPackages } from '../workspace.ts';
 import { describeGaps, findGaps } from './gaps.ts';

@@ -1,7 +1,7 @@
 /** Loads the instrumented modules, and runs one seed for each request. */
 import { registerHooks } from 'node:module';
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
-import type { Runnable } from '../../packages/sim/src/index.ts';
+import type { Runnable } from '../../packages/testing/sim/src/index.ts';
 import { switches } from './switches.ts';
 
 export interface Setup {
@@ -39,9 +39,9 @@ registerHooks({
   }),
 });
 switches.reset(loadsWith);
-const { guardCores } = await import('../../packages/sim/src/guards/core-code.ts');
-const { chooserOf } = await import('../../packages/sim/src/run/strategy.ts');
-const { load } = await import('../../packages/simulations/src/runnable.ts');
+const { guardCores } = await import('../../packages/testing/sim/src/guards/core-code.ts');
+const { chooserOf } = await import('../../packages/testing/sim/src/run/strategy.ts');
+const { load } = await import('../../packages/testing/simulations/src/runnable.ts');
 const changedOnLoad = new Set(switches.changed);
 const runnables = new Map<string, Runnable>();
 

@@ -152,6 +152,6 @@ it('does not load the engine of the simulator', async () => {
     ['--input-type=module', '-e', `import module from 'node:module';${program}`],
     options,
   );
-  const loaded = stdout.split('\n').flatMap((url) => url.split('/packages/sim/src/').slice(1));
+  const loaded = stdout.split('\n').flatMap((url) => url.split('/packages/testing/sim/src/').slice(1));
   expect(loaded).toEqual(['define.ts', 'simulation.ts']);
 });

@@ -34,7 +34,7 @@ it('reports the jobs of a removed queue or subscription', { timeout: 60_000 }, a
   expect(await findingsIn(directory, { queues, ignore: ['Emails', 'News/audit'] })).toEqual([]);
   const pathOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const args = [
-    pathOf('../../packages/cli/src/main.fixture.ts'),
+    pathOf('../../packages/tools/cli/src/main.fixture.ts'),
     'preflight',
     directory,
     pathOf('./fixtures/messages.ts'),

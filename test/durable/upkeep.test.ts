@@ -11,7 +11,7 @@ import { Legacy, Order, Profile } from './fixtures/first.ts';
 
 const pathOf = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
 const troupe = (...args: string[]) =>
-  spawnSync(process.execPath, [pathOf('../../packages/cli/src/main.fixture.ts'), ...args], { encoding: 'utf8' });
+  spawnSync(process.execPath, [pathOf('../../packages/tools/cli/src/main.fixture.ts'), ...args], { encoding: 'utf8' });
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {}, child: () => logger };
 
 async function running(directory: string, use: (app: DurableApp, system: System) => Promise<void>, placement = {}) {

@@ -10,5 +10,5 @@ it('troupe/service does not load the simulator', async () => {
   const options = { cwd: import.meta.dirname };
   const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], options);
   expect(stdout).toContain('/define/define-service.ts');
-  expect(stdout).not.toContain('/packages/sim/');
+  expect(stdout).not.toContain('/packages/testing/sim/');
 });

@@ -1,8 +1,8 @@
 /** The models of the CRDTs, and of a session's choice of writer ids. */
 import { move } from '@troupe/codec';
-import { type OrSet, orSet, type PnCounter, pnCounter } from '../../../packages/dht/src/service/crdt.ts';
-import { CrdtWriters } from '../../../packages/dht/src/service/crdt-writers.ts';
-import { decodeValue, encodeValue } from '../../../packages/dht/src/service/values.ts';
+import { type OrSet, orSet, type PnCounter, pnCounter } from '../../../packages/protocols/dht/src/service/crdt.ts';
+import { CrdtWriters } from '../../../packages/protocols/dht/src/service/crdt-writers.ts';
+import { decodeValue, encodeValue } from '../../../packages/protocols/dht/src/service/values.ts';
 import { outcomeOf, type Trial } from './trial.ts';
 
 /** Changes the counter, and adds an element or removes the additions of it that its writer has seen. */

@@ -2,7 +2,11 @@
 
 import { createRing, placementOf, type Ring } from '@troupe/dht';
 import { type NodeId, nodeId } from '@troupe/protocol';
-import { departureOf, mustHaveReplicas, reportLostKeys } from '../../../packages/dht/src/service/member-list.ts';
+import {
+  departureOf,
+  mustHaveReplicas,
+  reportLostKeys,
+} from '../../../packages/protocols/dht/src/service/member-list.ts';
 import { outcomeOf, type Trial } from './trial.ts';
 
 const IDS = [...'abcd'].map(nodeId);

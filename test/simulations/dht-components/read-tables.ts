@@ -3,13 +3,17 @@
 import { createRing, type Dht, type DhtStatus, dht, type Register, type Value } from '@troupe/dht';
 import { hashKey } from '@troupe/hash-ring';
 import { type Event, nodeId } from '@troupe/protocol';
-import { getEntry } from '../../../packages/dht/src/core/data/merkle-store.ts';
+import { getEntry } from '../../../packages/protocols/dht/src/core/data/merkle-store.ts';
 import {
   closeReadTable,
   type ShareReply,
   withReadTable,
-} from '../../../packages/dht/src/service/shared-reads/publisher.ts';
-import { ReadTable, type TableRecord, TableWriter } from '../../../packages/dht/src/service/shared-reads/read-table.ts';
+} from '../../../packages/protocols/dht/src/service/shared-reads/publisher.ts';
+import {
+  ReadTable,
+  type TableRecord,
+  TableWriter,
+} from '../../../packages/protocols/dht/src/service/shared-reads/read-table.ts';
 import type { Trial } from './trial.ts';
 
 function lookUp(

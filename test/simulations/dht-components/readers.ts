@@ -2,9 +2,9 @@
 
 import { createRing, type Operation, partitionOf, placementOf, type Register } from '@troupe/dht';
 import { hashKey } from '@troupe/hash-ring';
-import { QuorumReader } from '../../../packages/dht/src/service/shared-reads/quorum-reader.ts';
-import { ReadTable, TableWriter } from '../../../packages/dht/src/service/shared-reads/read-table.ts';
-import { TableRegistry } from '../../../packages/dht/src/service/shared-reads/table-registry.ts';
+import { QuorumReader } from '../../../packages/protocols/dht/src/service/shared-reads/quorum-reader.ts';
+import { ReadTable, TableWriter } from '../../../packages/protocols/dht/src/service/shared-reads/read-table.ts';
+import { TableRegistry } from '../../../packages/protocols/dht/src/service/shared-reads/table-registry.ts';
 import type { Trial } from './trial.ts';
 
 interface Copy {

@@ -2,7 +2,7 @@
 
 import type { TransferProgress } from '@troupe/dht';
 import { type NodeId, nodeId } from '@troupe/protocol';
-import { type RebalanceProgress, Rebalancer } from '../../../packages/dht/src/service/rebalancer.ts';
+import { type RebalanceProgress, Rebalancer } from '../../../packages/protocols/dht/src/service/rebalancer.ts';
 import type { Trial } from './trial.ts';
 
 const MEMBERS = [...'abc'].map(nodeId);

@@ -2,7 +2,7 @@
 
 import { createRing, type DhtRecord, decodeRecord, encodeRecord } from '@troupe/dht';
 import { nodeId } from '@troupe/protocol';
-import { RecordLog } from '../../../packages/dht/src/service/record-log.ts';
+import { RecordLog } from '../../../packages/protocols/dht/src/service/record-log.ts';
 import type { Trial } from './trial.ts';
 
 /** A generous bound for the size of the log, as a multiple of the most live data so far. */

@@ -1,8 +1,8 @@
 /** Plays consumers that talk to a queue's entity, and checks each reply against the reference. */
 import { decodeSaved } from '@troupe/entity/internal';
-import type { QueueRef } from '../../../packages/queue/src/entity/queue-entity.ts';
-import type { Exchange, Outcome, Reply } from '../../../packages/queue/src/lanes/dispatch.ts';
-import type { Run } from '../../../packages/simulations/src/model/run.ts';
+import type { QueueRef } from '../../../packages/applications/queue/src/entity/queue-entity.ts';
+import type { Exchange, Outcome, Reply } from '../../../packages/applications/queue/src/lanes/dispatch.ts';
+import type { Run } from '../../../packages/testing/simulations/src/model/run.ts';
 import {
   byDelivery,
   CRASHES_MAX,

@@ -7,10 +7,10 @@ import type { EntityItemChange } from '@troupe/entity';
 import { encodeValue } from '@troupe/entity/extension';
 import { decodeSaved } from '@troupe/entity/internal';
 import { createSystem } from '@troupe/threads';
-import { intakeKey } from '../../../packages/queue/src/data/intake.ts';
-import { toSignedIds } from '../../../packages/queue/src/entity/legacy/signed-ids.ts';
-import { type Application, codeOf, type Model, type Run } from '../../../packages/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/simulations/src/model/simulation.ts';
+import { intakeKey } from '../../../packages/applications/queue/src/data/intake.ts';
+import { toSignedIds } from '../../../packages/applications/queue/src/entity/legacy/signed-ids.ts';
+import { type Application, codeOf, type Model, type Run } from '../../../packages/testing/simulations/src/model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../../../packages/testing/simulations/src/model/simulation.ts';
 import { redrawThresholds } from '../thresholds.ts';
 import {
   predicted,

@@ -1,6 +1,11 @@
 /** The reference implementation of one queue or subscription, with its leases. All times are in queue time. */
 import type { MessageState, Subscription } from '@troupe/queue';
-import { DELIVERIES_MAX, type Exchange, MOVES_MAX, type Outcome } from '../../../packages/queue/src/lanes/dispatch.ts';
+import {
+  DELIVERIES_MAX,
+  type Exchange,
+  MOVES_MAX,
+  type Outcome,
+} from '../../../packages/applications/queue/src/lanes/dispatch.ts';
 
 export const SUSPECT_DELAY = 3_000;
 export const SUSPECT_CRASHES = 2;

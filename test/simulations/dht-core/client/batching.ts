@@ -1,8 +1,8 @@
 /** The size of requests, and the order of the calls of one turn while all members are healthy. */
 
 import type { Operation } from '@troupe/dht';
-import { RETRY_BATCH_LENGTH_MAX } from '../../../../packages/dht/src/core/client/client.ts';
-import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX } from '../../../../packages/dht/src/core/messages/call.ts';
+import { RETRY_BATCH_LENGTH_MAX } from '../../../../packages/protocols/dht/src/core/client/client.ts';
+import { BATCH_BYTES_MAX, BATCH_LENGTH_MAX } from '../../../../packages/protocols/dht/src/core/messages/call.ts';
 import { demandOf } from '../reference/quorums.ts';
 import { check, expect, sum } from '../run.ts';
 import { indexIn } from './evidence.ts';

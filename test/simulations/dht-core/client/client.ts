@@ -2,7 +2,7 @@
 
 import { createRing, DhtClient, type Operation } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
-import { changeRing, settleRing } from '../../../../packages/dht/src/core/ring/ring.ts';
+import { changeRing, settleRing } from '../../../../packages/protocols/dht/src/core/ring/ring.ts';
 import { damaged } from '../reference/damage.ts';
 import { count, failed, INVALID, MEMORY_FULL, PARTITIONED, rejectionOf, UNKNOWN } from '../reference/grammar.ts';
 import { drawOptions, drawQuorums } from '../reference/quorums.ts';

@@ -13,7 +13,7 @@ import type {
   Ring,
 } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
-import type { FetchRequest } from '../../../../packages/dht/src/core/messages/direct-requests.ts';
+import type { FetchRequest } from '../../../../packages/protocols/dht/src/core/messages/direct-requests.ts';
 import { failed, INVALID, MEMORY_FULL, PARTITIONED, UNAVAILABLE, UNKNOWN } from '../reference/grammar.ts';
 import { expect, type Run } from '../run.ts';
 

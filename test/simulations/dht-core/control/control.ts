@@ -10,7 +10,7 @@ import {
   type Operation,
   type Ring,
 } from '@troupe/dht';
-import { PAGE_BYTES } from '../../../../packages/dht/src/core/control/control-snapshot.ts';
+import { PAGE_BYTES } from '../../../../packages/protocols/dht/src/core/control/control-snapshot.ts';
 import { damaged, LONG_TEXTS } from '../reference/damage.ts';
 import {
   failed,

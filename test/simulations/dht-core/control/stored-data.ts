@@ -13,8 +13,8 @@ import {
 } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
 import { Packr } from 'msgpackr';
-import { getEntry } from '../../../../packages/dht/src/core/data/merkle-store.ts';
-import { foldRecord, indexEntries, indexEntry } from '../../../../packages/dht/src/core/data/records.ts';
+import { getEntry } from '../../../../packages/protocols/dht/src/core/data/merkle-store.ts';
+import { foldRecord, indexEntries, indexEntry } from '../../../../packages/protocols/dht/src/core/data/records.ts';
 import { damaged } from '../reference/damage.ts';
 import { validRecord } from '../reference/grammar.ts';
 import { chunksOf, isStamped, rowSize } from '../reference/versions.ts';

@@ -1,7 +1,7 @@
 /** The requests that a member must reject. */
 
 import type { DhtRequest, Failure, Layout, Operation } from '@troupe/dht';
-import type { StoreRequest } from '../../../../packages/dht/src/core/messages/direct-requests.ts';
+import type { StoreRequest } from '../../../../packages/protocols/dht/src/core/messages/direct-requests.ts';
 import { INVALID, rejectionOf, validRequest, WRONG_RING } from '../reference/grammar.ts';
 import { same } from '../run.ts';
 

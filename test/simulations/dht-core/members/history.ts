@@ -1,6 +1,6 @@
 /** The writes of all members of a run, and what they imply for the converged store. */
 import type { Entry } from '@troupe/dht';
-import { hashEntry } from '../../../../packages/dht/src/core/data/entry.ts';
+import { hashEntry } from '../../../../packages/protocols/dht/src/core/data/entry.ts';
 import { among, except } from '../reference/quorums.ts';
 import { expiresAt, join, liveValues } from '../reference/versions.ts';
 import { expect } from '../run.ts';

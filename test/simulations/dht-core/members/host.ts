@@ -15,11 +15,11 @@ import type {
 import { dht } from '@troupe/dht';
 import { hashKey } from '@troupe/hash-ring';
 import type { Effects, Event, NodeId, RequestId } from '@troupe/protocol';
-import { HASH_MODULUS, hashEntry } from '../../../../packages/dht/src/core/data/entry.ts';
-import { entriesOf } from '../../../../packages/dht/src/core/data/merkle-store.ts';
-import { foldRecord } from '../../../../packages/dht/src/core/data/records.ts';
-import { setOwnMemory } from '../../../../packages/dht/src/core/state/memory.ts';
-import { RULES } from '../../../../packages/dht/src/core/state/rules.ts';
+import { HASH_MODULUS, hashEntry } from '../../../../packages/protocols/dht/src/core/data/entry.ts';
+import { entriesOf } from '../../../../packages/protocols/dht/src/core/data/merkle-store.ts';
+import { foldRecord } from '../../../../packages/protocols/dht/src/core/data/records.ts';
+import { setOwnMemory } from '../../../../packages/protocols/dht/src/core/state/memory.ts';
+import { RULES } from '../../../../packages/protocols/dht/src/core/state/rules.ts';
 import { type Row, rowsOf } from '../reference/versions.ts';
 import { expect } from '../run.ts';
 import type { Cluster } from './cluster.ts';

@@ -10,9 +10,9 @@ import {
   type Operation,
 } from '@troupe/dht';
 import type { NodeId } from '@troupe/protocol';
-import { mergePages } from '../../../../packages/dht/src/core/member/scan.ts';
-import type { StoreRequest } from '../../../../packages/dht/src/core/messages/direct-requests.ts';
-import { type Cursor, isDhtMessage } from '../../../../packages/dht/src/core/messages/messages.ts';
+import { mergePages } from '../../../../packages/protocols/dht/src/core/member/scan.ts';
+import type { StoreRequest } from '../../../../packages/protocols/dht/src/core/messages/direct-requests.ts';
+import { type Cursor, isDhtMessage } from '../../../../packages/protocols/dht/src/core/messages/messages.ts';
 import { damaged, LONG_TEXTS } from '../reference/damage.ts';
 import { failed, messageRule, rejectionOf, WRONG_RING } from '../reference/grammar.ts';
 import { drawOptions, replicasOf } from '../reference/quorums.ts';

@@ -2,7 +2,7 @@ import { nodeId } from '@troupe/protocol';
 import { clientHost } from '@troupe/service-kit';
 import { createSystem } from '@troupe/threads';
 import { expect, it } from 'vitest';
-import { RecordKeeper } from '../../../../packages/service-kit/src/groups/record-keeper.ts';
+import { RecordKeeper } from '../../../../packages/building-blocks/service-kit/src/groups/record-keeper.ts';
 import { CODES } from '../site.ts';
 
 it('a group through which many members have passed remembers only the latest decisions', async () => {
