@@ -24,7 +24,7 @@ import {
   ROOT,
   readJson,
   readMember,
-  readPackageIds,
+  readPackageFolders,
   readPackages,
   readReferences,
   readSources,
@@ -77,7 +77,7 @@ function readUtf8(): SourceFile[] {
 
 function findMisplacedTests(): Finding[] {
   return [
-    ...checkTestLayout(readCommitted(), readPackageIds()),
+    ...checkTestLayout(readCommitted(), readPackageFolders()),
     ...checkTiers(listTests('quick', 'integration')),
     ...checkShares(listTests('long', 'toolchains')),
   ];

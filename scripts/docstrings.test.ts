@@ -7,7 +7,7 @@ import type { Package } from './workspace.ts';
 function packageOf(id: string, files: Record<string, string>): Package {
   const manifest = { name: `@troupe/${id}`, version: '0.1.0', exports: { '.': './src/index.ts' } };
   const sources = Object.entries(files).map(([name, text]) => ({ path: `packages/${id}/src/${name}.ts`, text }));
-  return { id, manifest, references: [], sources };
+  return { id, folder: `packages/${id}`, manifest, references: [], sources };
 }
 
 describe('checkDocstrings', () => {

@@ -28,9 +28,9 @@ export interface Declaration {
 }
 
 /** Returns each import specifier of a package with the path of its source file. */
-export function entriesOf({ id, manifest }: Package): [specifier: string, path: string][] {
+export function entriesOf({ folder, manifest }: Package): [specifier: string, path: string][] {
   return Object.entries(manifest.exports ?? {}).flatMap(([name, source]): [string, string][] =>
-    source === null ? [] : [[manifest.name + name.slice(1), posix.join('packages', id, source)]],
+    source === null ? [] : [[manifest.name + name.slice(1), posix.join(folder, source)]],
   );
 }
 

@@ -17,6 +17,7 @@ function pack(
   return {
     id,
     manifest: { name: `@troupe/${id}`, version: '0.1.0', exports: EXPORTS, ...manifest },
+    folder: `packages/${id}`,
     references: references ?? siblings.map((name) => name.slice('@troupe/'.length)),
     sources: Object.entries(files).map(([path, text]) => ({ path: `packages/${id}/src/${path}`, text })),
   };

@@ -15,7 +15,7 @@ import {
   refusal,
 } from './layers.ts';
 import { type ModuleFacts, readModuleFacts, type Use } from './module-facts.ts';
-import { isTestMaterial, type Member, type Package, type SourceFile } from './workspace.ts';
+import { isTestMaterial, type Member, type Package, type SourceFile, splitSourcePath } from './workspace.ts';
 
 export interface LayeringInput {
   readonly architecture: Architecture;
@@ -73,9 +73,9 @@ class PackageCheck {
     for (const use of facts.imports) this.#checkImport(source, use, isTest);
     if (!isTest) this.#checkPurity(source, facts);
     const { id, sources } = this.#pack;
-    const hasCore = sources.some(({ path }) => path.startsWith(`packages/${id}/src/core/`));
+    const hasCore = sources.some(({ path }) => splitSourcePath(path)?.module.startsWith('core/'));
     const hasFolders = hasCore && layerOf(this.#input.architecture, id)?.hosted !== undefined;
-    if (hasFolders && !/^packages\/[^/]+\/src\/(index\.ts$|(core|service|sim)\/)/.test(source.path))
+    if (hasFolders && !/^(index\.ts$|(core|service|sim)\/)/.test(splitSourcePath(source.path)?.module ?? ''))
       this.#found(source.path, undefined, 'is in a protocol package: move it to core/, service/ or sim/');
   }
 
@@ -92,13 +92,13 @@ class PackageCheck {
 
   #relativeProblems(source: SourceFile, specifier: string, isTest: boolean): (string | undefined)[] {
     const target = posix.join(posix.dirname(source.path), specifier);
-    if (specifier.startsWith('/') || !target.startsWith(`packages/${this.#pack.id}/`))
+    if (specifier.startsWith('/') || !target.startsWith(`${this.#pack.folder}/`))
       return [`${specifier} leaves the package: import other packages by name`];
     if (!/\.(ts|json)$/.test(specifier)) return [`expected a relative import that ends in .ts, got ${specifier}`];
     if (isTest) return [];
     if (isTestMaterial(target)) return [`ships, and imports ${specifier}, which does not`];
-    const { id } = this.#pack;
-    const below = (path: string): string => posix.relative(`packages/${id}/src`, path);
+    const { id, folder } = this.#pack;
+    const below = (path: string): string => posix.relative(`${folder}/src`, path);
     const { architecture } = this.#input;
     return [
       folderRefusal(architecture, source.path, target),
@@ -117,7 +117,7 @@ class PackageCheck {
     const why =
       sibling &&
       (refusal(architecture, this.#pack.id, sibling.id) ??
-        (isTest ? undefined : folderRefusal(architecture, path, posix.join('packages', sibling.id, entry))));
+        (isTest ? undefined : folderRefusal(architecture, path, posix.join(sibling.folder, entry))));
     return [
       why && `may not import ${specifier}: ${why}`,
       checkEntry(sibling, specifier),
@@ -171,9 +171,9 @@ class PackageCheck {
 
   /** Reports modules that no entry point imports. They are usually misnamed test fixtures. */
   #checkReach(): void {
-    const { id, manifest, sources } = this.#pack;
+    const { folder, manifest, sources } = this.#pack;
     const entries = [...Object.values(manifest.exports ?? {}), ...Object.values(manifest.bin ?? {})];
-    const reached = new Set(entries.map((entry) => posix.join('packages', id, entry ?? '')));
+    const reached = new Set(entries.map((entry) => posix.join(folder, entry ?? '')));
     for (const path of reached) {
       for (const target of this.#edges.get(path) ?? []) reached.add(target);
     }
@@ -189,8 +189,8 @@ class PackageCheck {
   }
 
   #checkDeclarations(): void {
-    const { id, manifest, references } = this.#pack;
-    const path = `packages/${id}/package.json`;
+    const { folder, manifest, references } = this.#pack;
+    const path = `${folder}/package.json`;
     const declared = Object.keys(manifest.dependencies ?? {});
     for (const name of declared) {
       if (!this.#imported.has(name)) this.#found(path, undefined, `declares ${name}, which no shipped source imports`);
@@ -201,7 +201,7 @@ class PackageCheck {
     if (expected.join() !== [...references].sort().join()) {
       const got = references.join(', ');
       const problem = `expected references to its dependencies (${expected.join(', ')}), got (${got})`;
-      this.#found(`packages/${id}/tsconfig.json`, undefined, problem);
+      this.#found(`${folder}/tsconfig.json`, undefined, problem);
     }
   }
 

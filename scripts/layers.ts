@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { ROOT, readJson } from './workspace.ts';
+import { ROOT, readJson, splitSourcePath } from './workspace.ts';
 
 export const LAYERS_PATH = 'scripts/layers.json';
 
@@ -47,21 +47,22 @@ export function layerOf(architecture: Architecture, id: string): Layer | undefin
 
 /** Returns the layer of a file in `packages/`, with the rules that apply to its folder. */
 export function layerOfFile(architecture: Architecture, path: string): Layer | undefined {
-  const layer = layerOf(architecture, path.split('/')[1] ?? '');
-  const isHosted = layer?.hosted?.some((folder) => path.split('/').slice(3).join('/').startsWith(folder)) === true;
+  const { id = '', module = '' } = splitSourcePath(path) ?? {};
+  const layer = layerOf(architecture, id);
+  const isHosted = layer?.hosted?.some((folder) => module.startsWith(folder)) === true;
   return layer !== undefined && isHosted ? { ...layer, pure: false, timeless: false } : layer;
 }
 
 /** Only the simulator, simulations and the layers above all services may load the simulator. */
 const SIMULATOR_USERS: ReadonlySet<string> = new Set(['sim', 'simulations', 'cli', 'troupe', 'inspector']);
-const isSimulation = (path: string): boolean => /^packages\/(sim|[^/]+\/src\/sim)\//.test(path);
+const isSimulation = (path: string): boolean => /\/(sim\/src|src\/sim)\//.test(path);
 
 /** Returns why one shipped file may not import another, of any package, or undefined if it may. */
 export function folderRefusal(architecture: Architecture, importer: string, imported: string): string | undefined {
   const from = layerOfFile(architecture, importer);
   if (from?.pure === true && layerOfFile(architecture, imported)?.pure === false)
     return `a core is pure, and ${imported} is not`;
-  if (isSimulation(imported) && !isSimulation(importer) && !SIMULATOR_USERS.has(importer.split('/')[1] ?? ''))
+  if (isSimulation(imported) && !isSimulation(importer) && !SIMULATOR_USERS.has(splitSourcePath(importer)?.id ?? ''))
     return `only sim/ may import ${imported}, so that a service does not load the simulator`;
   return undefined;
 }

@@ -14,6 +14,7 @@ const GOOD: Manifest = {
 const pack = (manifest: Partial<Manifest>): Package => ({
   id: 'protocol',
   manifest: { ...GOOD, ...manifest },
+  folder: 'packages/protocol',
   references: [],
   sources: [],
 });

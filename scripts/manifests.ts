@@ -34,12 +34,12 @@ export function checkManifests({ packages, references, members, exists }: Manife
 }
 
 function checkOne(
-  { id, manifest }: Package,
+  { id, folder, manifest }: Package,
   packages: readonly Package[],
   exists: ManifestsInput['exists'],
 ): Finding[] {
   const findings: Finding[] = [];
-  const path = `packages/${id}/package.json`;
+  const path = `${folder}/package.json`;
   const expect = (field: string, expected: unknown, got: unknown) => {
     const [left, right] = [JSON.stringify(expected), JSON.stringify(got)];
     if (left !== right) findings.push({ path, problem: `expected ${field} to be ${left}, got ${right}` });
@@ -56,7 +56,7 @@ function checkOne(
   if (manifest.private === true)
     findings.push({ path, problem: 'expected a package that is published, got a private one' });
   for (const target of [...Object.values(manifest.exports ?? {}), ...Object.values(manifest.bin ?? {})]) {
-    const isFile = target === null || (target.startsWith('./src/') && exists(posix.join('packages', id, target)));
+    const isFile = target === null || (target.startsWith('./src/') && exists(posix.join(folder, target)));
     if (!isFile) findings.push({ path, problem: `expected an entry below ./src/ that exists, got ${target}` });
   }
   for (const sibling of packages) {
@@ -64,7 +64,7 @@ function checkOne(
     if (range !== undefined) expect(`the range of ${sibling.manifest.name}`, `^${sibling.manifest.version}`, range);
   }
   for (const file of ['README.md', 'tsconfig.json']) {
-    if (!exists(`packages/${id}/${file}`)) findings.push({ path: `packages/${id}`, problem: `has no ${file}` });
+    if (!exists(`${folder}/${file}`)) findings.push({ path: folder, problem: `has no ${file}` });
   }
   return findings;
 }

@@ -4,7 +4,12 @@ import { join, posix, sep } from 'node:path';
 import { replaceLinks } from './markdown.ts';
 import { ROOT, type SourceFile } from './workspace.ts';
 
-const PATTERNS = ['*.md', 'docs/**/*.{md,svg,png}', '{examples,benchmarks,packages}/README.md', 'packages/*/README.md'];
+const PATTERNS = [
+  '*.md',
+  'docs/**/*.{md,svg,png}',
+  '{examples,benchmarks,packages}/README.md',
+  'packages/{*,*/*}/README.md',
+];
 
 /** Maps the path of each file in the repository to its path in the copy. */
 export type Layout = ReadonlyMap<string, string>;
@@ -15,6 +20,9 @@ export function listManual(root: string = ROOT): string[] {
     .map((path) => path.split(sep).join('/'))
     .sort();
 }
+
+/** Returns the path of a page in a copy. Copies leave out the packages' groups, so that published paths are stable. */
+export const withoutGroup = (path: string): string => path.replace(/^packages\/[^/]+\/(?=[^/]+\/)/, 'packages/');
 
 /** Returns the files of a layout at their new paths, with their links adjusted. */
 export function copyManual(

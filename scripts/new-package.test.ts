@@ -14,7 +14,7 @@ let root: string;
 beforeEach(() => {
   root = testDirectory();
   for (const path of ['scripts/layers.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
-  mkdirSync(join(root, 'packages'));
+  mkdirSync(join(root, 'packages/more-protocols'), { recursive: true });
 });
 
 describe('a new package', () => {
@@ -31,17 +31,24 @@ describe('a new package', () => {
   it('is referred to by the root, and has a README with a snippet', () => {
     const written = newPackage({ id: 'raft' }, root);
     expect(readReferences(join(root, 'tsconfig.json'))).toContain('raft');
-    expect(written).toContain('packages/raft/README.md');
-    const text = readFileSync(join(root, 'packages/raft/README.md'), 'utf8');
+    expect(written).toContain('packages/more-protocols/raft/README.md');
+    const text = readFileSync(join(root, 'packages/more-protocols/raft/README.md'), 'utf8');
     expect(readSnippets({ path: 'README.md', text })).toEqual([
       expect.objectContaining({ text: expect.stringContaining("import { IDENTITY } from '@troupe/raft';") }),
     ]);
   });
 
+  it('needs a group that exists', () => {
+    expect(() => newPackage({ id: 'raft', group: 'attic' }, root)).toThrow(
+      'Expected --group to be one of more-protocols, got attic.',
+    );
+  });
+
   it('has no Node.js types if its layer is pure', () => {
     newPackage({ id: 'raft' }, root);
     newPackage({ id: 'storage' }, root);
-    const options = (id: string) => readJson<{ compilerOptions: object }>(join(root, `packages/${id}/tsconfig.json`));
+    const options = (id: string) =>
+      readJson<{ compilerOptions: object }>(join(root, `packages/more-protocols/${id}/tsconfig.json`));
     expect(options('raft').compilerOptions).toHaveProperty('types', []);
     expect(options('storage').compilerOptions).not.toHaveProperty('types');
   });

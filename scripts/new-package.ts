@@ -1,14 +1,16 @@
-/** `npm run new-package NAME [-- --layer protocols] [--description TEXT]`: creates a minimal package in a layer. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+/** `npm run new-package NAME [-- --group G] [--layer L] [--description TEXT]`: creates a minimal package. */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { type Architecture, LAYERS_PATH, type Layer, layerOf, readArchitecture } from './layers.ts';
 import { nameOfPackage, SHARED } from './manifests.ts';
 import { runTool } from './run-tool.ts';
-import { ROOT, readPackages } from './workspace.ts';
+import { ROOT, readPackageFolders, readPackages } from './workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
+  /** The folder in `packages/`. Default: `more-protocols`. */
+  readonly group?: string | undefined;
   /** The layer, if the architecture does not list the package yet. Default: `protocols`. */
   readonly layer?: string | undefined;
   readonly description?: string | undefined;
@@ -16,11 +18,15 @@ export interface NewPackage {
 
 /** Writes the package, and returns the paths that it wrote or changed. */
 export function newPackage(
-  { id, layer: wanted = 'protocols', description }: NewPackage,
+  { id, group = 'more-protocols', layer: wanted = 'protocols', description }: NewPackage,
   root: string = ROOT,
 ): string[] {
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
-  if (existsSync(join(root, 'packages', id))) throw new Error(`packages/${id} already exists. Choose another name.`);
+  const existing = readPackageFolders(root).get(id);
+  if (existing !== undefined) throw new Error(`${existing} already exists. Choose another name.`);
+  const groups = readdirSync(join(root, 'packages')).filter((name) => !['README.md', 'troupe'].includes(name));
+  if (!groups.includes(group)) throw new Error(`Expected --group to be one of ${groups.join(', ')}, got ${group}.`);
+  const folder = `packages/${group}/${id}`;
   const written: string[] = [];
   const write = (path: string, text: string) => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
@@ -34,9 +40,9 @@ export function newPackage(
   if (known === undefined) write(LAYERS_PATH, JSON.stringify(withPackage(architecture, layer, id)));
   const version = readPackages(root)[0]?.manifest.version ?? '0.1.0';
   const page = pageOf(id, layer, description ?? `What ${id} is for, in one sentence.`, version);
-  for (const [path, text] of Object.entries(page)) write(`packages/${id}/${path}`, text);
+  for (const [path, text] of Object.entries(page)) write(`${folder}/${path}`, text);
   const tsconfig = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8')) as { references: { path: string }[] };
-  tsconfig.references.push({ path: `packages/${id}` });
+  tsconfig.references.push({ path: folder });
   write('tsconfig.json', toJson(tsconfig));
   return written;
 }
@@ -71,7 +77,7 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
     dependencies: {},
   };
   const tsconfig = {
-    extends: '../../tsconfig.json',
+    extends: '../../../tsconfig.json',
     compilerOptions: {
       rootDir: 'src',
       outDir: 'dist',
@@ -102,7 +108,7 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
       '',
       description,
       '',
-      `This package is in the [${layer.layer} layer](../README.md#layers).${layer.pure ? ' It is pure, and imports no `node:*` module.' : ''}`,
+      `This package is in the [${layer.layer} layer](../../README.md#layers).${layer.pure ? ' It is pure, and imports no `node:*` module.' : ''}`,
       '',
       '```ts',
       `import { IDENTITY } from '${name}';`,
@@ -119,7 +125,7 @@ function toJson(value: unknown): string {
 }
 
 if (import.meta.main) {
-  const options = { layer: { type: 'string' }, description: { type: 'string' } } as const;
+  const options = { group: { type: 'string' }, layer: { type: 'string' }, description: { type: 'string' } } as const;
   try {
     const { positionals, values } = parseArgs({ allowPositionals: true, options });
     const written = newPackage({ id: positionals[0] ?? '', ...values });

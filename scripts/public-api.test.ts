@@ -8,7 +8,15 @@ function problems(index: string, files: Record<string, string> = {}) {
   const exports = { '.': './src/index.ts', './internal': './src/internal.ts' };
   const modules = { index, parts: PARTS, internal: "export { fresh } from './parts.ts';" };
   const sources = Object.entries(modules).map(([name, text]) => ({ path: `packages/a/src/${name}.ts`, text }));
-  const packages = [{ id: 'a', manifest: { name: '@troupe/a', version: '1.0.0', exports }, references: [], sources }];
+  const packages = [
+    {
+      id: 'a',
+      folder: 'packages/a',
+      manifest: { name: '@troupe/a', version: '1.0.0', exports },
+      references: [],
+      sources,
+    },
+  ];
   const pinned = JSON.stringify({ '@troupe/a': { values: ['old'], types: ['Handle'] } });
   const all = Object.entries({ 'test/compatibility/abc/public-names.json': pinned, ...files });
   const committed = all.map(([path, text]) => ({ path, text }));

@@ -52,7 +52,8 @@ function isValue(declaration: Declaration): boolean {
 
 /** Returns the code that a file shows to users. A word in prose or in a comment is not a use. */
 function userCodeOf({ path, text }: SourceFile): string {
-  if (/^(docs\/.*|(packages\/[^/]+\/)?README)\.md$/.test(path)) return (text.match(MARKDOWN_CODE) ?? []).join('\n');
+  if (/^(docs\/.*|(packages(\/[^/]+){1,2}\/)?README)\.md$/.test(path))
+    return (text.match(MARKDOWN_CODE) ?? []).join('\n');
   const isExample = /^examples\/.*\.[jt]s$/.test(path) && !isTestMaterial(path);
   return isExample ? text.replace(/\/\*\*.*?\*\/|(?<!:)\/\/[^\n]*/gs, '') : '';
 }

@@ -16,7 +16,7 @@ function programsOf(commit: string): Snippet[] {
       text: readFileSync(join(release.path, path), 'utf8'),
     }));
   const examples = files('examples/**/*.ts', ['**/*.test.ts']);
-  const pages = files('{README.md,docs/**/*.md,packages/*/README.md}').flatMap(readSnippets);
+  const pages = files('{README.md,docs/**/*.md,packages/*/README.md,packages/*/*/README.md}').flatMap(readSnippets);
   expect([examples.length, pages.length]).not.toContain(0);
   return [...pages, ...examples.map(({ path, text }) => ({ document: dirname(path), name: basename(path), text }))];
 }

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { planCommand } from './test-command.ts';
 
-const plan = (...args: string[]) => planCommand(args, ['queue'], []);
+const plan = (...args: string[]) => planCommand(args, new Map([['queue', 'packages/queue']]), []);
 const LONG = '--config=vitest.long.config.ts';
 
 it("runs the command's tier if nothing selects tests", () => {

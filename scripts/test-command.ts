@@ -2,7 +2,7 @@
 import { parseCLI } from 'vitest/node';
 import { planRuns } from './test-layout.ts';
 import { type Tier, tierOf } from './test-tiers.ts';
-import type { SourceFile } from './workspace.ts';
+import type { PackageFolders, SourceFile } from './workspace.ts';
 
 export interface TestCommand {
   /** The tier to run, if no filter selects the tests. */
@@ -20,7 +20,7 @@ export interface TestCommand {
  */
 export function planCommand(
   given: readonly string[],
-  packages: readonly string[],
+  packages: PackageFolders,
   shared: readonly SourceFile[],
 ): TestCommand {
   const tier = (['integration', 'long'] as const).find((name) => given.includes(`--${name}`)) ?? 'quick';

@@ -8,8 +8,8 @@ import { ROOT } from './workspace.ts';
 
 /** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
 const SINGLE_THREADED = [
-  'packages/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src/**',
-  'packages/*/src/{core,sim}/**',
+  'packages/*/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src/**',
+  'packages/*/*/src/{core,sim}/**',
 ];
 
 /**
@@ -31,7 +31,7 @@ const OWN_PROCESS = [
   'test/sim/{sim-test,processes/tickets}.test.ts',
   'test/threads/documents.test.ts',
   // They mutate the services' modules as these load.
-  'packages/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
+  'packages/applications/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
   // They load libraries that keep timers and connections between calls.
   'examples/webhooks/*.test.ts',
   'test/sim/node/*.test.ts',

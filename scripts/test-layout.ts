@@ -1,6 +1,6 @@
 /** Where the tests of a package live. `npm run verify` enforces the layout, and `npm test -- PACKAGE` relies on it. */
 import type { Finding } from './finding.ts';
-import type { SourceFile } from './workspace.ts';
+import type { PackageFolders, SourceFile } from './workspace.ts';
 
 /** Folders in `test/` that run the same scenarios on several packages. The name of each test includes its package. */
 export const SHARED_SUITES: readonly string[] = ['services', 'replication', 'compatibility'];
@@ -17,14 +17,14 @@ const TEST_NAMES: Readonly<Record<string, string>> = {
 };
 
 /** Reports the test files that `npm test -- PACKAGE` would not find for any package. */
-export function checkTestLayout(files: readonly Pick<SourceFile, 'path'>[], packages: readonly string[]): Finding[] {
+export function checkTestLayout(files: readonly Pick<SourceFile, 'path'>[], packages: PackageFolders): Finding[] {
   const folders = [
-    ...packages.flatMap(foldersOf),
+    ...[...packages.keys()].flatMap((id) => foldersOf(id, packages)),
     ...[...SHARED_SUITES, ...SYSTEM_SUITES].map((suite) => `test/${suite}/`),
     ...['benchmarks/', 'examples/', 'scripts/'],
   ];
   const problem =
-    'belongs to no package: move it to packages/NAME/src/ or test/NAME/, or to test/services/ if it tests several';
+    'belongs to no package: move it to packages/GROUP/NAME/src/ or test/NAME/, or to test/services/ if it tests several';
   return files
     .filter(({ path }) => path.endsWith('.test.ts') && !folders.some((folder) => path.startsWith(folder)))
     .map(({ path }) => ({ path, problem }));
@@ -36,18 +36,14 @@ export function checkTestLayout(files: readonly Pick<SourceFile, 'path'>[], pack
  *
  * @param shared the sources of the shared suites
  */
-export function planRuns(
-  args: readonly string[],
-  packages: readonly string[],
-  shared: readonly SourceFile[],
-): string[][] {
+export function planRuns(args: readonly string[], packages: PackageFolders, shared: readonly SourceFile[]): string[][] {
   // An argument after an option such as `-t` may be its value.
   const optionsStart = [...args, '-'].findIndex((argument) => /^-[^=]*$/.test(argument));
   const leading = args.slice(0, optionsStart);
   const options = [...leading.filter(isOption), ...args.slice(optionsStart)];
   const filters = leading.filter((argument) => !isOption(argument));
-  const selected = filters.filter((filter) => packages.includes(filter));
-  const own = filters.flatMap((filter) => (selected.includes(filter) ? foldersOf(filter) : [filter]));
+  const selected = filters.filter((filter) => packages.has(filter));
+  const own = filters.flatMap((filter) => (selected.includes(filter) ? foldersOf(filter, packages) : [filter]));
   const users = shared.filter(({ text }) => selected.some((id) => importPattern(id).test(text)));
   const suites = SHARED_SUITES.map((suite) => `test/${suite}/`).filter(
     (folder) => !own.includes(folder) && users.some(({ path }) => path.startsWith(folder)),
@@ -62,6 +58,6 @@ export function planRuns(
   ];
 }
 
-const foldersOf = (id: string): string[] => [`packages/${id}/src/`, `test/${id}/`];
+const foldersOf = (id: string, packages: PackageFolders): string[] => [`${packages.get(id)}/src/`, `test/${id}/`];
 const isOption = (argument: string): boolean => argument.startsWith('-');
 const importPattern = (id: string): RegExp => new RegExp(`troupe/${id === 'service-kit' ? 'service' : id}\\b`);

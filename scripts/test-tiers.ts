@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Finding } from './finding.ts';
-import { ROOT, readJson } from './workspace.ts';
+import { ROOT, readJson, splitSourcePath } from './workspace.ts';
 
 export type Tier = 'quick' | 'integration' | 'long' | 'toolchains';
 
@@ -67,5 +67,5 @@ export function checkTiers(files: readonly string[], integration: readonly strin
 
 /** Shared suites, examples, benchmarks and scripts each count as a package. */
 function byPackage(files: readonly string[]): Map<string | undefined, string[]> {
-  return Map.groupBy(files, (path) => path.replace(/^(packages|test)\//, '').split('/')[0]);
+  return Map.groupBy(files, (path) => splitSourcePath(path)?.id ?? path.replace(/^test\//, '').split('/')[0]);
 }

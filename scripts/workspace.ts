@@ -1,5 +1,5 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join, relative, sep } from 'node:path';
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
+import { basename, dirname, join, relative, sep } from 'node:path';
 
 /** The repository's root, and the root of every check unless a test gives another one. */
 export const ROOT = join(import.meta.dirname, '..');
@@ -28,13 +28,18 @@ export interface SourceFile {
 }
 
 export interface Package {
-  /** The directory name in `packages/`, which is also the package's name in the layer list. */
+  /** The name of its folder, which is also the package's name in the layer list. */
   readonly id: string;
+  /** Relative to the repository's root, such as `packages/protocols/raft`. */
+  readonly folder: string;
   readonly manifest: Manifest;
   /** Names of the folders that its tsconfig.json refers to. */
   readonly references: readonly string[];
   readonly sources: readonly SourceFile[];
 }
+
+/** The folder of each package, by its id. */
+export type PackageFolders = ReadonlyMap<string, string>;
 
 /** A private workspace directory that uses the packages and is not published. */
 export interface Member {
@@ -48,11 +53,20 @@ export function readMember(folder: string, root: string = ROOT): Member {
 }
 
 export function readPackages(root: string = ROOT): Package[] {
-  return readPackageIds(root).map((id) => readPackage(root, id));
+  return [...readPackageFolders(root)].map(([id, folder]) => readPackage(root, id, folder));
 }
 
-export function readPackageIds(root: string = ROOT): string[] {
-  return foldersOf(join(root, 'packages')).filter((id) => existsSync(join(root, 'packages', id, 'package.json')));
+/** Returns the folders sorted by id. The facade, and every package up to release 0.5, is in no group. */
+export function readPackageFolders(root: string = ROOT): PackageFolders {
+  const folders = globSync('packages/{*,*/*}/package.json', { cwd: root }).map((path) => dirname(path));
+  const entries = folders.map((folder): [string, string] => [basename(folder), folder.split(sep).join('/')]);
+  return new Map(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Splits the path of a package's source file into the package's id and the path below `src/`. */
+export function splitSourcePath(path: string): { readonly id: string; readonly module: string } | undefined {
+  const [, id, module = ''] = /^packages\/(?:[^/]+\/)??([^/]+)\/src\/(.*)/.exec(path) ?? [];
+  return id === undefined ? undefined : { id, module };
 }
 
 export function readSources(folder: string, root: string = ROOT): SourceFile[] {
@@ -70,29 +84,22 @@ export function isTestMaterial(path: string): boolean {
   return /\.(test|bench|fixture|bug)\.[^/]*$/.test(path) || /(^|\/)(fixtures|bugs|__snapshots__)\//.test(path);
 }
 
-function readPackage(root: string, id: string): Package {
-  const folder = join(root, 'packages', id);
+function readPackage(root: string, id: string, folder: string): Package {
   return {
     id,
-    manifest: readJson(join(folder, 'package.json')),
-    references: readReferences(join(folder, 'tsconfig.json')),
-    sources: readSources(`packages/${id}/src`, root),
+    folder,
+    manifest: readJson(join(root, folder, 'package.json')),
+    references: readReferences(join(root, folder, 'tsconfig.json')),
+    sources: readSources(`${folder}/src`, root),
   };
 }
 
 export function readReferences(path: string): string[] {
   if (!existsSync(path)) return [];
   const { references = [] } = readJson<{ references?: { path: string }[] }>(path);
-  return references.map((reference) => reference.path.replace(/^(\.\.\/|packages\/)/, ''));
+  return references.map((reference) => basename(reference.path));
 }
 
 export function readJson<T>(path: string): T {
   return JSON.parse(readFileSync(path, 'utf8')) as T;
-}
-
-function foldersOf(path: string): string[] {
-  return readdirSync(path, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map((entry) => entry.name)
-    .sort();
 }

@@ -28,14 +28,14 @@ export const hasBug = (id: string): boolean => faulty.get(launcher()) === id;
 
 const IMPORT = `import { hasBug as $hasBug } from ${JSON.stringify(import.meta.url)};`;
 
-/** @param mutations by the path of each module below `packages/` */
+/** @param mutations by the path of each module, such as `raft/src/core/raft.ts` */
 export function mutationBug(id: string, what: string, mutations: Readonly<Record<string, Mutation>>): MutationBug {
   const unapplied = new Set(Object.keys(mutations));
   const prepare = (): void =>
     void registerHooks({
       load(url, context, next) {
         const loaded = next(url, context);
-        const path = url.split('/packages/').at(-1) as string;
+        const path = /[^/]+\/src\/.*/.exec(url.split('/packages/').at(-1) as string)?.[0] ?? '';
         const mutation = mutations[path];
         const source = mutation && mutate(String(loaded.source), id, mutation);
         if (source === undefined) return loaded;

@@ -23,7 +23,7 @@ test('the preload makes every thread use the same published runtime', () => {
     found: [
       expect.stringMatching(/installed\/node_modules\/@troupe\/actors\/dist\/index\.js$/),
       expect.stringMatching(/installed\/node_modules\/@troupe\/clocks\/dist\/index\.js$/),
-      expect.stringMatching(/packages\/raft\/src\/index\.ts$/),
+      expect.stringMatching(/packages\/protocols\/raft\/src\/index\.ts$/),
     ],
   });
 }, 60_000);

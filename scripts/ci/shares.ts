@@ -13,7 +13,7 @@ export const SHARES = 10;
 /** Every run has `troupe sim` on each protocol, and one seed for each injected bug. */
 const SEED_RUNS = [
   'packages/testing/simulations/**',
-  'packages/*/src/sim/**',
+  'packages/*/*/src/sim/**',
   'packages/more-protocols/broadcast/**',
   'packages/tools/cli/src/explore.long.test.ts',
   'examples/*/simulation.long.test.ts',

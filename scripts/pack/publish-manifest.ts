@@ -37,7 +37,7 @@ export function publishManifest(manifest: Manifest): PublishedManifest {
 
 /** `./src/a/b.ts` as its built counterpart below `./dist/`. */
 export function builtPath(source: string, extension: string): string {
-  const match = /^(\.\/|packages\/[^/]+\/)src\/(.+)\.ts$/.exec(source);
+  const match = /^(\.\/|packages\/.+?\/)src\/(.+)\.ts$/.exec(source);
   if (match === null)
     throw new Error(`Expected a module src/….ts, got ${source}: entries are sources in the workspace.`);
   return `${match[1]}dist/${match[2]}${extension}`;

@@ -54,9 +54,9 @@ interface Entry {
 }
 
 function entriesOf(packages: readonly Package[]): Entry[] {
-  return packages.flatMap(({ id, manifest }) =>
+  return packages.flatMap(({ folder, manifest }) =>
     Object.entries(manifest.exports ?? {}).flatMap(([name, source]) =>
-      source === null ? [] : [{ specifier: manifest.name + name.slice(1), source: join(ROOT, 'packages', id, source) }],
+      source === null ? [] : [{ specifier: manifest.name + name.slice(1), source: join(ROOT, folder, source) }],
     ),
   );
 }

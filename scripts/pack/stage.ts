@@ -6,7 +6,7 @@
 import { copyFileSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { copyManual, listManual, relink } from '../manual.ts';
+import { copyManual, listManual, relink, withoutGroup } from '../manual.ts';
 import { readModuleFacts } from '../module-facts.ts';
 import { isTestMaterial, type Package, ROOT } from '../workspace.ts';
 import { JOINED, joinModules } from './join.ts';
@@ -17,7 +17,7 @@ const PAGE_ASSETS = 'packages/tools/inspector/src/page-assets.ts';
 
 /** Stages a package below `folder`, and returns the paths of its files there. */
 export async function stage(pack: Package, folder: string, root: string = ROOT): Promise<string[]> {
-  const source = join(root, 'packages', pack.id);
+  const source = join(root, pack.folder);
   rmSync(folder, { recursive: true, force: true });
   const written: string[] = [];
   const write = (path: string, text: string | Buffer) => {
@@ -26,13 +26,15 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
     written.push(path);
   };
   // The facade ships the manual, so that the links in its README work without the repository.
-  const manual = new Map(pack.id === 'troupe' ? listManual(root).map((path) => [path, `manual/${path}`]) : []);
+  const manual = new Map(
+    pack.id === 'troupe' ? listManual(root).map((path) => [path, `manual/${withoutGroup(path)}`]) : [],
+  );
   for (const { path, text } of copyManual(manual, root)) write(path, text);
   const manifest = publishManifest(pack.manifest);
   const templates = existsSync(join(source, 'templates')) ? ['templates'] : [];
   const files = [...(manifest.files ?? []), ...templates, ...(manual.size === 0 ? [] : ['manual'])];
   write('package.json', `${JSON.stringify({ ...manifest, files }, null, 2)}\n`);
-  const readme = { path: `packages/${pack.id}/README.md`, text: readFileSync(join(source, 'README.md'), 'utf8') };
+  const readme = { path: `${pack.folder}/README.md`, text: readFileSync(join(source, 'README.md'), 'utf8') };
   // npm resolves relative links against the repository, if the manifest names one.
   const keepsLinks = manual.size === 0 && 'repository' in pack.manifest;
   write('README.md', keepsLinks ? readme.text : relink(readme, 'README.md', manual));
@@ -47,7 +49,7 @@ export async function stage(pack: Package, folder: string, root: string = ROOT):
     // What declares other people's modules to our compiler is built into nothing.
     if (path.endsWith('.d.ts')) continue;
     for (const extension of isJoined ? ['.d.ts'] : ['.js', '.d.ts']) {
-      const built = builtPath(path, extension).slice(`packages/${pack.id}/`.length);
+      const built = builtPath(path, extension).slice(`${pack.folder}/`.length);
       if (!existsSync(join(source, built)))
         throw new Error(`Expected ${built} of ${path}, got nothing: npm run build.`);
       if (path === PAGE_ASSETS && extension !== '.d.ts') continue;

@@ -10,7 +10,7 @@ import { parseArgs } from 'node:util';
 import { checkOut, hasCommit, PREVIOUS_RELEASE } from '@troupe/test/releases';
 import { startVitest, type TestModule } from 'vitest/node';
 import { COMPILE_CACHE } from '../run-tool.ts';
-import { ROOT, readPackages, readSources } from '../workspace.ts';
+import { ROOT, readPackageFolders, readPackages, readSources } from '../workspace.ts';
 import { compare, type Result, WHOLE_FILE } from './compare.ts';
 import { REASONS } from './reasons.ts';
 import { isShipped, publicTests, shareOf } from './select.ts';
@@ -34,9 +34,9 @@ const sources = [
   ...readSources('test', root),
   ...readSources('examples', root),
 ];
-const entryPoints = packages.flatMap(({ id, manifest }) =>
+const entryPoints = packages.flatMap(({ folder, manifest }) =>
   Object.entries(manifest.exports ?? {}).flatMap(([name, path]) =>
-    path === null || name === './internal' ? [] : [posix.join('packages', id, path)],
+    path === null || name === './internal' ? [] : [posix.join(folder, path)],
   ),
 );
 // The release's own compatibility tests are a subset of this checkout's.
@@ -51,7 +51,9 @@ if (files.length === 0) throw new Error(`The share ${values.share} of ${matching
 if (values.list) console.log(files.join('\n'));
 else {
   // No module of the release remains, so an import by name, a relative import and a child process all get today's code.
-  for (const { path } of sources) if (isShipped(path)) replace(path);
+  const folders = readPackageFolders();
+  for (const { id, folder, sources } of packages)
+    for (const { path } of sources) if (isShipped(path)) replace(path, path.replace(folder, folders.get(id) ?? folder));
   for (const { manifest } of packages) replace(`node_modules/${manifest.name}`);
   const problems = await run();
   for (const problem of problems) console.error(problem);
@@ -63,9 +65,9 @@ else {
   process.exitCode = problems.length === 0 ? 0 : 1;
 }
 
-function replace(path: string): void {
+function replace(path: string, current: string = path): void {
   rmSync(join(root, path));
-  if (existsSync(join(ROOT, path))) symlinkSync(join(ROOT, path), join(root, path));
+  if (existsSync(join(ROOT, current))) symlinkSync(join(ROOT, current), join(root, path));
 }
 
 async function run(): Promise<string[]> {

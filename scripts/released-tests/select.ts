@@ -1,9 +1,9 @@
 /** Finds the test files of a release that use only its public API. */
 import { posix } from 'node:path';
 import { readModuleFacts } from '../module-facts.ts';
-import { isTestMaterial, type SourceFile } from '../workspace.ts';
+import { isTestMaterial, type SourceFile, splitSourcePath } from '../workspace.ts';
 
-export const isShipped = (path: string): boolean => /^packages\/[^/]+\/src\//.test(path) && !isTestMaterial(path);
+export const isShipped = (path: string): boolean => splitSourcePath(path) !== undefined && !isTestMaterial(path);
 
 /**
  * Returns the tests that neither mock modules nor import a private one, directly or through their fixtures.

@@ -25,10 +25,10 @@ const MORE_SEEDS: Readonly<Record<string, number>> = { stack: 60, standalone: 80
 const PROGRESS_SEEDS = 10;
 const THREADS_MAX = 8;
 const YOUNG_MEGABYTES = 192;
-const SERVICE = /^packages\/([^/]+\/src\/service|(durable|entity|workflow|queue|cache|service-kit|replication)\/src)\//;
+const SERVICE = /\/(src\/service|(durable|entity|workflow|queue|cache|service-kit|replication)\/src)\//;
 /** The adapters for external servers, which a simulation replaces. */
 const ADAPTERS =
-  /^packages\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|(entity\/src\/store|commit\/src\/service)\/postgres)/;
+  /\/(lock\/src\/service\/(redis|etcd|zookeeper|external|connect|real-time)|(entity\/src\/store|commit\/src\/service)\/postgres)/;
 
 interface Count {
   readonly executed: number;
@@ -94,7 +94,7 @@ if (values.help === true || !/^[1-9]\d*$/.test(values.seeds ?? '1')) {
 }
 
 const files = await measure(positionals, values.seeds === undefined ? undefined : Number(values.seeds));
-const parts = Map.groupBy(files, ({ path }) => path.replace(/^packages\/([^/]+)\/src(\/service(?=\/))?.*/, '$1$2'));
+const parts = Map.groupBy(files, ({ path }) => path.replace(/^.*?([^/]+)\/src(\/service(?=\/))?.*/, '$1$2'));
 const serviceFiles = files.filter(({ path }) => SERVICE.test(path));
 const rows = [...parts].map(([name, counts]): [string, Count] => [name, sum(counts)]);
 if (values.json === true) {

@@ -1,5 +1,5 @@
 /** The code that decides what is saved, delivered or acknowledged, and the simulations that run it. */
-import { isTestMaterial } from '../workspace.ts';
+import { isTestMaterial, splitSourcePath } from '../workspace.ts';
 
 const models = (...services: string[]): string[] => services.map((name) => `model:${name}`);
 const both = (...services: string[]): string[] => services.flatMap((name) => [`standalone:${name}`, `stack:${name}`]);
@@ -71,8 +71,7 @@ const SIMULATIONS: Readonly<Record<string, readonly string[]>> = {
 /** Simulations, superseded behaviour, reports and the validation of options. */
 const OTHER_CODE = /\/(sim|testing|legacy|admin|monitoring)\/|(errors|options|monitor|metrics|tracing|inspect)\.ts$/;
 
-export const simulationsOf = (file: string): readonly string[] =>
-  SIMULATIONS[/^packages\/([^/]+)\/src\//.exec(file)?.[1] ?? ''] ?? [];
+export const simulationsOf = (file: string): readonly string[] => SIMULATIONS[splitSourcePath(file)?.id ?? ''] ?? [];
 
 export const isTarget = (file: string): boolean =>
   simulationsOf(file).length > 0 && !isTestMaterial(file) && !OTHER_CODE.test(file);

@@ -1,4 +1,5 @@
 /** The VitePress configuration. The sidebar follows the headings and links of `docs/README.md`. */
+import { withoutGroup } from '../manual.ts';
 import { linksOf, slugOf } from '../markdown.ts';
 
 /** Widens the text column, so that 80 columns of code fit. On a narrow screen, the home page's tour wraps. */
@@ -12,7 +13,7 @@ const STYLE = `
 
 /** Returns the path of a repository file among the site's pages. */
 export function pagePathOf(path: string): string {
-  return path.replace(/README\.md$/, 'index.md');
+  return withoutGroup(path).replace(/README\.md$/, 'index.md');
 }
 
 /** Returns the source of `pages/.vitepress/config.mjs`, for a site in `dist/site`. */

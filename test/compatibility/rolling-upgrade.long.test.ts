@@ -33,7 +33,7 @@ const urlOf = ({ root }: Child): string => pathToFileURL(root).href;
 
 /** Returns the checkouts that the modules of Troupe among `urls` belong to. */
 const checkoutsOf = (urls: readonly string[]): Set<string> =>
-  new Set(urls.flatMap((url) => /^(.*)\/packages\/[^/]+\/src\//.exec(url)?.[1] ?? []));
+  new Set(urls.flatMap((url) => /^(.*)\/packages(?:\/[^/]+){1,2}\/src\//.exec(url)?.[1] ?? []));
 
 async function expectProgress(load: Load): Promise<void> {
   const { lastId } = load;

@@ -11,7 +11,7 @@ function loadedBy(...specifiers: string[]): string[] {
     cwd: import.meta.dirname,
     encoding: 'utf8',
   });
-  return [...urls.matchAll(/\/packages\/([\w-]+\/src\/.*)/g)].map(([, path]) => path as string);
+  return [...urls.matchAll(/\/packages\/(?:[\w-]+\/)?([\w-]+\/src\/.*)/g)].map(([, path]) => path as string);
 }
 
 it('importing a service does not load the engine of the simulator', () => {

@@ -9,7 +9,7 @@ import { NPM_INSTALL, Project, ROOT } from './project.fixture.ts';
 test.each(['raft', 'pbft', 'snapshot', 'dht'])(
   "@troupe/%s installs alone, and runs its README's program",
   async (id) => {
-    const readme = readFileSync(join(ROOT, 'packages', id, 'README.md'), 'utf8');
+    const readme = readFileSync(join(ROOT, 'packages/protocols', id, 'README.md'), 'utf8');
     const files = Object.fromEntries(
       readme.matchAll(/```ts\n\/\/ (\S+\.ts)\n(.*?)```/gs).map(([, name, text]) => [name, text]),
     );

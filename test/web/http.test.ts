@@ -143,7 +143,7 @@ it('has a client of under 15 kB gzipped, without server code', async () => {
     write: false,
   });
   expect(gzipSync(outputFiles[0]?.contents as Uint8Array).length).toBeLessThan(15_000);
-  const server = /packages\/(?!(web|troupe)\/src\/(client|contract))|@orpc\/(server|openapi)/;
+  const server = /packages\/(?!(applications\/web|troupe)\/src\/(client|contract))|@orpc\/(server|openapi)/;
   expect(Object.keys(metafile.inputs).filter((path) => server.test(path))).toEqual([]);
 });
 

@@ -61,7 +61,7 @@ async function recordSystemSnapshot(): Promise<void> {
   const installed = (url: string): string =>
     url
       .replace(/^.*\/packages\/troupe\/src\/(.*)\.ts$/, 'file:///app/node_modules/troupe/dist/$1.js')
-      .replace(/^.*\/packages\/(.*)\/src\/(.*)\.ts$/, 'file:///app/node_modules/@troupe/$1/dist/$2.js')
+      .replace(/^.*\/packages\/[^/]+\/([^/]+)\/src\/(.*)\.ts$/, 'file:///app/node_modules/@troupe/$1/dist/$2.js')
       .replace(/^.*\/fixtures\//, 'file:///app/');
   const snapshot = relocateSnapshot(await system.snapshot({ whenIdle: true }), installed);
   writeFileSync(join(scratch.path, 'system-snapshot'), encodeSnapshot(snapshot));

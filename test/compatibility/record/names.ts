@@ -9,7 +9,7 @@ const matches = (text: string, pattern: RegExp): string[] => [...new Set(text.ma
 const write = (file: string, value: unknown): void =>
   writeFileSync(join(process.argv[2] as string, file), `${JSON.stringify(value, null, 2)}\n`);
 
-const entries = globSync('packages/*/package.json').flatMap((path) => {
+const entries = globSync('packages/{*,*/*}/package.json').flatMap((path) => {
   const { name, exports } = JSON.parse(readFileSync(path, 'utf8')) as { name: string; exports: object };
   return Object.keys(exports).flatMap((entry) => (entry.startsWith('./internal') ? [] : [name + entry.slice(1)]));
 });

@@ -56,7 +56,7 @@ export async function recordSnapshots(directory: string): Promise<void> {
     const snapshot = await system.snapshot({ whenIdle: true });
     for (const [installation, urlOf] of Object.entries(INSTALLATIONS)) {
       const installed = (url: string): string => {
-        const [, pack, module] = /\/packages\/([^/]+)\/src\/(.*)\.ts$/.exec(url) ?? [];
+        const [, pack, module] = /\/packages\/(?:[^/]+\/)?([^/]+)\/src\/(.*)\.ts$/.exec(url) ?? [];
         return pack && module ? urlOf(pack, module) : url.replace(/^.*\/fixtures\//, 'file:///app/');
       };
       writeFileSync(join(directory, `${name}.${installation}`), encodeSnapshot(relocateSnapshot(snapshot, installed)));

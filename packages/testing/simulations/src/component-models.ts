@@ -47,6 +47,6 @@ export function findModel(name: string): { readonly path?: string; readonly subs
   if (entry === undefined) return {};
   const [substitute, file] = entry;
   if (file === undefined || !import.meta.url.endsWith('.ts')) return { substitute };
-  const path = resolve(import.meta.dirname, '../../../test/simulations', file);
+  const path = resolve(import.meta.dirname, '../../../../test/simulations', file);
   return existsSync(path) ? { path } : { substitute };
 }

@@ -140,8 +140,8 @@ export async function prepareBug(simulation: string, id: string): Promise<void> 
 /** In the repository, the bugs of a simulation are in `NAME.bug.ts` beside it. */
 async function packagedBugs(name: string): Promise<AnyBugs> {
   if (!import.meta.url.endsWith('.ts')) return [];
-  const packages = resolve(import.meta.dirname, '../..');
-  const [path] = globSync([`simulations/src/${name}.bug.ts`, `*/src/sim/${name}.bug.ts`], { cwd: packages });
+  const packages = resolve(import.meta.dirname, '../../..');
+  const [path] = globSync([`*/simulations/src/${name}.bug.ts`, `*/*/src/sim/${name}.bug.ts`], { cwd: packages });
   return path === undefined ? [] : checkedBugs((await importModule(resolve(packages, path))).bugs, name);
 }
 

@@ -5,7 +5,7 @@ import { EXAMPLE_TITLES, TITLES, titleOf, withTitle } from './titles.ts';
 
 const load = (name: string): Promise<{ default: unknown }> | undefined =>
   name in EXAMPLE_TITLES
-    ? import(new URL(`../../../examples/${name}/simulation.ts`, import.meta.url).href)
+    ? import(new URL(`../../../../examples/${name}/simulation.ts`, import.meta.url).href)
     : SIMULATIONS[name]?.();
 
 it.each(['broadcast', 'commit', 'raft', 'snapshot', ...Object.keys(EXAMPLE_TITLES)])(

@@ -74,7 +74,7 @@ test('a project from a clone gets a tarball, or nothing if the build fails', asy
 });
 
 test('the command finds the clone that it runs in', () => {
-  expect(ownDependency()).toBe(`file:${resolve(import.meta.dirname, '../../..')}`);
+  expect(ownDependency()).toBe(`file:${resolve(import.meta.dirname, '../../../..')}`);
 });
 
 test.each([

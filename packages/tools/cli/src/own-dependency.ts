@@ -16,7 +16,7 @@ export function ownDependency(given?: string, folder: string = import.meta.dirna
   if (given !== undefined) return withAbsolutePath(given, process.cwd());
   const parts = folder.split(sep);
   if (!parts.includes('node_modules')) {
-    const clone = resolve(folder, '../../..');
+    const clone = resolve(folder, '../../../..');
     return isClone(clone) ? `file:${clone}` : undefined;
   }
   // From a Git URL, npx installs the package under the name of the workspace.

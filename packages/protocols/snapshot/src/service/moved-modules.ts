@@ -7,18 +7,35 @@ const IN_SERVICES = /\/(?:packages|@troupe|troupe\/lib)\/services\/(?:src|dist)\
 /** Matches the module of the actors of entities, in commits 0565a5db and 2e47acb2. */
 const ENTITY_ACTORS =
   /\/(?:packages|@troupe|troupe\/lib)\/(?:services\/(?:src|dist)\/entity|entity\/(?:src|dist))\/actors\.[jt]s$/;
+/** Matches a module in a checkout of release 0.5 or earlier, whose packages were in no groups. */
+const UNGROUPED = /^(.*\/packages)\/([a-z-]+)\/src\/(.+)\.ts$/;
 /** Splits this module's URL into the folder of all packages, the folder of a package's modules, and their extension. */
-const HERE = /^(.*)\/snapshot\/(src|dist)\/service\/moved-modules(\.[jt]s)$/.exec(import.meta.url);
+const HERE = /^(.*?)(?:\/protocols(?=\/snapshot\/src\/))?\/snapshot\/(src|dist)\/service\/moved-modules(\.[jt]s)$/.exec(
+  import.meta.url,
+);
 
 const PROTOCOLS: ReadonlySet<string> = new Set('commit dht lock membership paxos pbft raft saga'.split(' '));
 const SERVICES: ReadonlySet<string> = new Set(['cache', 'entity', 'ids']);
+/** The groups of a checkout, with the packages that release 0.5 had. */
+const GROUPS: Readonly<Record<string, string>> = {
+  protocols: 'raft pbft snapshot dht',
+  runtime: 'actors threads codec cluster nats postgres storage',
+  'more-protocols': 'paxos broadcast membership commit lock saga cache',
+  'building-blocks': 'compose protocol state-machine replication service-kit quorum hash-ring clocks ids',
+  applications: 'durable entity queue workflow web langgraph',
+  testing: 'sim simulations check bench',
+  tools: 'cli inspector telemetry bundler services',
+};
+const groupOf = (id: string): string | undefined =>
+  Object.keys(GROUPS).find((group) => GROUPS[group]?.split(' ').includes(id));
 
 /** Returns the current URL of a module of Troupe that has moved since release 0.1.0. Returns other URLs unchanged. */
 export function currentModuleUrl(url: string): string {
   const moved = movedModule(url);
   if (moved === undefined || HERE === null) return url;
   const [, root, folder, extension] = HERE;
-  return `${root}/${moved.id}/${folder}/${moved.path}${extension}`;
+  const group = folder === 'src' ? `/${groupOf(moved.id)}` : '';
+  return `${root}${group}/${moved.id}/${folder}/${moved.path}${extension}`;
 }
 
 function movedModule(url: string): { readonly id: string; readonly path: string } | undefined {
@@ -30,5 +47,11 @@ function movedModule(url: string): { readonly id: string; readonly path: string 
   if (ENTITY_ACTORS.test(url)) return { id: 'entity', path: 'sharding/actors' };
   const [, id = '', path = ''] = IN_SERVICES.exec(url) ?? [];
   if (PROTOCOLS.has(id)) return { id, path: `service/${path}` };
-  return SERVICES.has(id) ? { id, path } : undefined;
+  return SERVICES.has(id) ? { id, path } : inThisCheckout(url);
+}
+
+/** An application may have a folder `packages/raft` of its own, so only modules of this checkout are mapped. */
+function inThisCheckout(url: string): { readonly id: string; readonly path: string } | undefined {
+  const [, root, id = '', path = ''] = UNGROUPED.exec(url) ?? [];
+  return root === HERE?.[1] && groupOf(id) !== undefined ? { id, path } : undefined;
 }

@@ -29,7 +29,7 @@ const module = process.getBuiltinModule('node:module');
 const { entry, isCommonJs, flagHolders } = process.getBuiltinModule('node:worker_threads').workerData;
 (${GUARD_INSTANCES})(flagHolders);
 module.enableCompileCache();
-const own = new URL('../../../', entry).href;
+const own = new URL(entry.endsWith('.ts') ? '../../../../' : '../../../', entry).href;
 const packages = new Map();
 const hooks = isCommonJs ? undefined : module.registerHooks?.({
   resolve(specifier, context, next) {

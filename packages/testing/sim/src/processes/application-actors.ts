@@ -2,8 +2,8 @@
 import type { AnyDefinition, Cell } from '@troupe/actors';
 import { keyOf } from '../actors/actor-states.ts';
 
-/** The folder that holds Troupe's packages. This module is `sim/FOLDER/processes/FILE` in it. */
-const TROUPE = `${import.meta.url.split('/').slice(0, -4).join('/')}/`;
+/** The folder that holds Troupe's packages. This module is `sim/dist/processes/FILE` in it, or in a group of a checkout. */
+const TROUPE = import.meta.url.replace(/(testing\/(?=sim\/src\/))?([^/]+\/){3}[^/]+$/, '');
 
 /** Selects the actors of the given definitions, or by default all of the application's. */
 export function shownActorFilter(definitions: readonly AnyDefinition[] | undefined): (actor: Cell) => boolean {

@@ -1,5 +1,7 @@
 /** Injects a bug by replacing a method of a service's internal class, in the processes of one simulation only. */
+import { globSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
 import { currentProcess } from '@troupe/actors/host';
 import { assertDefined } from '@troupe/protocol';
 import { main } from './application.ts';
@@ -7,12 +9,14 @@ import type { ServiceSimulation } from './focus.ts';
 
 type Method = (...args: unknown[]) => unknown;
 
+const PACKAGES = resolve(import.meta.dirname, '../../../..');
+
 interface MethodBug {
   readonly id: string;
   readonly what: string;
   /** The service whose seeds must find the bug. */
   readonly service: string;
-  /** The file is relative to the folder of all packages. */
+  /** The file begins with the name of its package, as in `raft/src/core/raft.ts`. */
   readonly method: readonly [file: string, className: string, name: string];
   readonly replacement: (this: never, original: Method, ...args: never[]) => unknown;
 }
@@ -23,7 +27,8 @@ export interface ServiceBug extends Pick<MethodBug, 'id' | 'what' | 'service'> {
 
 export function methodBug({ method: [file, className, name], replacement, ...about }: MethodBug): ServiceBug {
   const inject = (simulation: ServiceSimulation): ServiceSimulation => {
-    const prototype = createRequire(import.meta.url)(`../../../${file}`)[className]?.prototype;
+    const [path] = globSync(`*/${file}`, { cwd: PACKAGES });
+    const prototype = createRequire(import.meta.url)(`${PACKAGES}/${path}`)[className]?.prototype;
     const original: Method = assertDefined(prototype?.[name], `${file} to have the method ${className}.${name}`);
     const faulty = new WeakSet<object>();
     const running = (): object => currentProcess()?.launcher as object;
