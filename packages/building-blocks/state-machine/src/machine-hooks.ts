@@ -29,6 +29,8 @@ export interface MachineHooks<State = unknown> {
   userState?(state: State): unknown;
   /** Whether the snapshots have the machine's newer format, which an earlier release cannot read. */
   isUpgraded?(state: State): boolean;
+  /** Whether a result of the built-in `apply` is a new record of primitives, which a session can keep without a copy. */
+  isDetached?(result: unknown): boolean;
   /** An `apply` that also accepts the commands of later releases, and the public method that it replaces. */
   readonly extended?: { readonly replaces: unknown; readonly apply: Apply<never, never, unknown> };
 }
@@ -48,6 +50,12 @@ export function applyOf<State, Command, Result>(machine: {
     machine.apply === extended?.replaces
       ? (extended.apply(state as never, command as never, at) as Result)
       : machine.apply(state, command, at);
+}
+
+/** Returns `isDetached` of a machine. It is false for every result of a user's `apply`, which may reuse its objects. */
+export function isDetachedOf(machine: { apply: unknown }): (result: unknown) => boolean {
+  const { extended, isDetached } = hooksOf(machine);
+  return (result) => isDetached !== undefined && machine.apply === extended?.replaces && isDetached(result);
 }
 
 /** Whether a deployment can change the results of a machine's commands. */

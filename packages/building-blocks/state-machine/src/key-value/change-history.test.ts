@@ -1,6 +1,8 @@
 import type { Ticks } from '@troupe/protocol';
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../state-machine.ts';
+import { type Change, ChangeHistory } from './change-history.ts';
 import { keyValue } from './key-value.ts';
 
 describe('a query for changes that have been dropped', () => {
@@ -29,5 +31,28 @@ describe('a query for changes that have been dropped', () => {
       expect(machine.query(after(others(count)), watch)).toMatchObject({ kind: 'compacted' });
     const restored = machine.restore(machine.snapshot(after(others(20))));
     expect(machine.query(restored, watch)).toMatchObject({ kind: 'compacted' });
+  });
+});
+
+describe('the history of changes', () => {
+  it.each([0, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 52])('keeps the latest changes that fit, from revision %i', (first) => {
+    const sizes = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200, size: 'max' });
+    fc.assert(
+      fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 50, max: 900 }), sizes, (count, bytes, all) => {
+        const history = new ChangeHistory<Change>(count, bytes);
+        history.skipTo(first);
+        const expected: Change[] = [];
+        for (const [at, size] of all.entries()) {
+          const change = { key: `${at}`, revision: first + at + 1, bytes: size };
+          history.add(change);
+          expected.push(change);
+          while (expected.length > count || expected.reduce((sum, each) => sum + each.bytes, 0) > bytes)
+            expected.shift();
+          expect(history.forgotten).toBe(change.revision - expected.length);
+        }
+        expect([...history.after(0)]).toEqual(expected);
+        expect([...history.after(history.forgotten + 3)]).toEqual(expected.slice(3));
+      }),
+    );
   });
 });

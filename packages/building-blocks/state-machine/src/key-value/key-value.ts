@@ -74,6 +74,8 @@ export function keyValue(
   };
   const hooks: MachineHooks<KeyValueState> = {
     isUpgraded: ({ batches }) => batches !== undefined,
+    // Other results may hold stored values.
+    isDetached: ({ kind }: KeyValueResult) => kind === 'put' || kind === 'deleted',
     extended: { replaces: apply, apply: applyAny },
   };
   return trustMethods({

@@ -1,6 +1,7 @@
 import { type Ticks, ticks } from '@troupe/protocol';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { keyValue } from '../key-value/key-value.ts';
 import { plainFromBytes, plainToBytes } from '../plain/plain-bytes.ts';
 import type { LogIndex, StateMachine } from '../state-machine.ts';
 import { type SessionCommand, withSessions } from './sessions.ts';
@@ -218,5 +219,37 @@ describe('client sessions', () => {
       }),
       { numRuns: 500 },
     );
+  });
+});
+
+describe('the results of a key-value store', () => {
+  const at = { index: 1 as LogIndex, time: 0 as Ticks };
+  function session(store: ReturnType<typeof keyValue>) {
+    const wrapped = withSessions(store);
+    const state = wrapped.create();
+    wrapped.apply(state, { kind: 'open-session' }, at);
+    return { apply: wrapped.commandsOf(state, 1, 0, at), get: () => wrapped.query(state, { kind: 'get', key: 'k' }) };
+  }
+
+  it('share no value with the store', () => {
+    const { apply, get } = session(keyValue());
+    apply(0, { kind: 'put', key: 'k', value: [1] });
+    const compared = apply(1, { kind: 'compare-and-delete', key: 'k', expected: { revision: 9 } });
+    const success = [{ kind: 'get', key: 'k' }];
+    const transacted = apply(2, { kind: 'transaction', conditions: [], success, failure: [] } as never);
+    type Found = { value: number[] };
+    (compared as unknown as { result: { found: Found } }).result.found.value.push(2);
+    (transacted as unknown as { result: { results: [Found] } }).result.results[0].value.push(3);
+    expect(get()).toMatchObject({ entry: { value: [1] } });
+  });
+
+  it('are repeated unchanged if a wrapper reuses one object for them', () => {
+    const store = keyValue();
+    const reused = {};
+    const { apply } = session({ ...store, apply: (...all) => Object.assign(reused, store.apply(...all)) });
+    const put = { kind: 'put', key: 'k', value: 1 } as const;
+    apply(0, put);
+    apply(1, put);
+    expect(apply(0, put)).toEqual({ kind: 'done', result: { kind: 'put', revision: 1 } });
   });
 });

@@ -9,7 +9,7 @@
  * @paper Ongaro's thesis §6.3
  */
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
-import { applyOf } from '../machine-hooks.ts';
+import { applyOf, isDetachedOf } from '../machine-hooks.ts';
 import { pagesAround, trustMethods } from '../pages/paged-snapshots.ts';
 import { plainCopy } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
@@ -118,6 +118,7 @@ export function withSessions<State, Command, Query, Result, Answer>(
   for (const [name, bound] of Object.entries({ lifetimeTicks, sessionsMax, repliesMax }))
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
   const applyInner = applyOf(machine);
+  const isDetached = isDetachedOf(machine);
 
   return trustMethods({
     create: () => ({ inner: machine.create(), sessions: new Map(), time: 0 as Ticks }),
@@ -178,14 +179,18 @@ export function withSessions<State, Command, Query, Result, Answer>(
     const known = replies.get(sequence);
     if (known !== undefined) return known;
     if (sequence - replies.answeredBelow >= repliesMax) return refused('too-many-unanswered');
-    // Copy the result. It may refer to state that changes later, and a retry must get the original result.
-    const result = plainCopy(notAwaited(applyInner(state.inner, command, at)));
-    // Keeping a result that is not plain data would crash every replica at its next log snapshot, and after each
-    // restart.
-    const reply: Reply<Result> = result === null ? MALFORMED_RESULT : { kind: 'done', result: result.copy as Result };
+    const result = applyInner(state.inner, command, at);
+    const reply: Reply<Result> = isDetached(result) ? { kind: 'done', result } : replyWithCopy(result);
     replies.set(sequence, reply);
     return reply;
   }
+}
+
+/** Copies a result. It may refer to state that changes later, and a retry must get the original result. */
+function replyWithCopy<Result>(result: Result): Reply<Result> {
+  const copied = plainCopy(notAwaited(result));
+  // Keeping a result that is not plain data would crash every replica at its next log snapshot, and after each restart.
+  return copied === null ? MALFORMED_RESULT : { kind: 'done', result: copied.copy as Result };
 }
 
 /**
