@@ -32,6 +32,12 @@ export const raft: Readonly<Record<string, Prepare>> = {
   'backup-memory': backups,
 };
 
+/** The whole group on the calling thread, as hashicorp's members share one heap with their callers. */
+export const raftOnOneThread: Readonly<Record<string, Prepare>> = {
+  'put-memory-1': () => putsInMemory(1, oneThreadCluster),
+  'put-memory-256': () => putsInMemory(256, oneThreadCluster),
+};
+
 const NODES = ['n1', 'n2', 'n3'];
 /**
  * Puts to run before measuring, time permitting. By then the logs have reached their full size and been compacted, so
@@ -73,6 +79,24 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
   };
 }
 
+async function oneThreadCluster(): Promise<Cluster> {
+  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  const handle = await start(system, {
+    machine: BenchStore,
+    nodes: { a: 'main', b: 'main', c: 'main' },
+    storage: 'memory',
+  });
+  await put(handle, 0);
+  return {
+    system,
+    handle,
+    async close() {
+      await handle.close();
+      await system[Symbol.asyncDispose]();
+    },
+  };
+}
+
 /** Throws if the state machine did not apply the put. */
 export async function put(handle: KeyValueHandle, n: number): Promise<number> {
   const result = await handle.propose({ kind: 'put', key: keys[n % KEYS] as string, value: VALUE });
@@ -98,8 +122,8 @@ export function puts({ handle }: Pick<Cluster, 'handle'>, outstanding: number): 
   };
 }
 
-async function putsInMemory(outstanding: number): Promise<Bench> {
-  const running = await cluster(false);
+async function putsInMemory(outstanding: number, open = () => cluster(false)): Promise<Bench> {
+  const running = await open();
   const bench = { ...puts(running, outstanding), close: running.close };
   return outstanding === 1 ? bench : settling(bench);
 }

@@ -22,7 +22,7 @@ import { pbft } from './troupe.pbft.ts';
 import { jobsInProcesses } from './troupe.queue.processes.ts';
 import { postgresJobs, queue } from './troupe.queue.ts';
 import { firstPut } from './troupe.raft.first-put.ts';
-import { raft } from './troupe.raft.ts';
+import { raft, raftOnOneThread } from './troupe.raft.ts';
 import { saga } from './troupe.saga.ts';
 import { savina, savinaWithAsks } from './troupe.savina.ts';
 import { sim } from './troupe.sim.ts';
@@ -130,6 +130,12 @@ export const subjects: readonly Subject[] = [
     ...installed,
     note: 'with two worker nodes',
     suites: { idle: { 'nodes-32': () => idleNodes(2) } },
+  },
+  {
+    name: 'troupe:one-thread',
+    ...installed,
+    note: "all three members run on the caller's thread, so the group tolerates no thread's crash",
+    suites: { raft: raftOnOneThread },
   },
   {
     name: 'troupe:one-by-one',
