@@ -50,9 +50,9 @@ const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
 export class Launcher {
   /** How far the store of a follower outside the thrifty quorum may lag. */
   readonly storeLagMilliseconds: number;
+  readonly plan: LaunchPlan;
   private readonly host: ClientHost;
   private readonly name: string;
-  private readonly plan: LaunchPlan;
   private readonly prepared: PreparedGroup;
   private readonly thriftyTicks: Ticks;
   /** The members whose join this handle has begun and not finished. */
@@ -280,8 +280,7 @@ export class Launcher {
  */
 export async function withJoinedMember(
   { host, name }: Lifetime,
-  { machine, placement, storage }: Omit<LaunchPlan, 'acceptMachine'>,
-  node: string = host.node,
+  { machine, placement, storage, node = host.node }: LaunchPlan,
 ): Promise<Placement> {
   const self = host.process as NodeId;
   const isClient = placement.isClustered && placement.local.size === 0;
@@ -305,16 +304,17 @@ export async function withJoinedMember(
   }
 }
 
-/** Returns the local members whose replacement was interrupted. */
-export async function interruptedReplacements(
+/** Returns the local members whose replacement was interrupted, and a plan that continues it as a join. */
+export async function resumeReplacements(
   { host: { disk }, name }: Lifetime,
-  { machine, placement, storage }: Omit<LaunchPlan, 'acceptMachine'>,
-): Promise<NodeId[]> {
-  const members: NodeId[] = [];
-  if (storage === 'memory' || machine.settings.openVolume !== undefined) return members;
+  plan: LaunchPlan,
+): Promise<{ readonly plan: LaunchPlan; readonly replaced: readonly NodeId[] }> {
+  const { machine, placement, storage } = plan;
+  const replaced: NodeId[] = [];
+  if (storage === 'memory' || machine.settings.openVolume !== undefined) return { plan, replaced };
   for (const self of placement.local.keys())
-    if (await isBeingReplaced(disk, locationOf(disk.resolve(storage.directory), name, self))) members.push(self);
-  return members;
+    if (await isBeingReplaced(disk, locationOf(disk.resolve(storage.directory), name, self))) replaced.push(self);
+  return { plan: replaced.length > 0 ? { ...plan, storage: { ...storage, join: true } } : plan, replaced };
 }
 
 /** A join that was killed before it wrote its marker leaves an unused store that knows no founders. */

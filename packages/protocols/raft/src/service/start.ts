@@ -14,7 +14,6 @@ import {
   mustBeBoolean,
   type NameOptions,
   PLACEMENT_OPTIONS,
-  type Placement,
   type PlacementOptions,
   placementOf,
   type StorageOption,
@@ -27,7 +26,7 @@ import { restorePlanOf } from './backup.ts';
 import { type RaftEvent, RaftListener } from './client/listener.ts';
 import type { RaftDefinition } from './define-raft.ts';
 import { RaftHandle } from './handle.ts';
-import { groupName, interruptedReplacements, Launcher, withJoinedMember } from './launcher.ts';
+import { groupName, Launcher, type LaunchPlan, resumeReplacements, withJoinedMember } from './launcher.ts';
 import { warnIfOutdated, warnOfOwnMember } from './member-list.ts';
 import { monitorGroup } from './monitor.ts';
 import { LOAD_MILLISECONDS, type Roster } from './roster.ts';
@@ -84,27 +83,21 @@ export async function start<Command, Query, Result, Answer>(
   const listed = placementOf(host, options);
   checkStorage(options.storage, true);
   return await startService(owner, groupName(name), async (lifetime) => {
-    const given = listed.isClustered ? await withInvitation(host, name, options.storage) : options.storage;
-    const replaced = await interruptedReplacements(lifetime, { machine, placement: listed, storage: given });
-    const storage = given !== 'memory' && replaced.length > 0 ? { ...given, join: true } : given;
-    const restore = await restorePlanOf(lifetime, storage, acceptMachine ? undefined : machine.version);
-    const placement = await withJoinedMember(lifetime, { machine, placement: listed, storage }, node);
-    const launcher = await Launcher.prepare(
-      lifetime,
-      { machine, placement, storage, acceptMachine, restore, node },
-      true,
-    );
-    const mayJoin = given !== 'memory' && given.join === true ? [...placement.local.keys()] : replaced;
-    const joining = await joinersOf(launcher, placement, await checkStores(launcher, placement, mayJoin));
+    const storage = listed.isClustered ? await withInvitation(host, name, options.storage) : options.storage;
+    const given = { machine, placement: listed, storage, acceptMachine, node };
+    const { plan, replaced } = await resumeReplacements(lifetime, given);
+    const launcher = await createOrRestoreStores(lifetime, plan);
+    const { placement } = launcher.plan;
+    const joining = await joinersOf(launcher, asksToJoin(storage) ? [...placement.local.keys()] : replaced);
     const [self] = placement.isClustered ? placement.local.keys() : [];
     const former = self && (await launcher.everMembers(self));
     const handle = await createHandle(lifetime, machine, launcher);
-    const refills = options.storage !== 'memory' && options.storage.join === true;
+    const refills = asksToJoin(options.storage);
     if (refills) handle.roster.onRejected = (id) => void refill(lifetime, launcher, handle.memberGroup, id);
-    const statuses = await startLocalMembers(handle, new Map([...placement.local].filter(([id]) => !joining.has(id))));
-    monitorGroup(lifetime, handle, placement.isClustered, storage, statuses);
-    await Promise.all(statuses.map((own) => handle.roster.keepRecord(own.self)));
-    for (const own of statuses) if (!(refills && launcher.isOutdated(own.self))) launcher.record.mustMatch(own.self);
+    const resuming = new Map([...placement.local].filter(([id]) => !joining.has(id)));
+    const statuses = await startLocalMembers(handle.roster, resuming);
+    monitorGroup(lifetime, handle, placement.isClustered, plan.storage, statuses);
+    await matchRecord(launcher, handle.roster, statuses, refills);
     for (const [id, reason] of joining) await joinAtStart(lifetime, handle, id, reason);
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
     if (placement.isClustered)
@@ -156,15 +149,21 @@ export async function createHandle<Command, Query, Result, Answer>(
   });
 }
 
+const asksToJoin = (storage: StorageOption): boolean => storage !== 'memory' && storage.join === true;
+
+/** Verifies the backup in `storage.restore`, if there is one, and then creates or checks this process's stores. */
+async function createOrRestoreStores(lifetime: Lifetime, plan: LaunchPlan): Promise<Launcher> {
+  const restore = await restorePlanOf(lifetime, plan.storage, plan.acceptMachine ? undefined : plan.machine.version);
+  const placement = await withJoinedMember(lifetime, plan);
+  return await Launcher.prepare(lifetime, { ...plan, placement, restore }, true);
+}
+
 /**
  * Rejects the stores that do not match the group, except for older copies that a majority of the others can replace.
  * Returns `mayJoin`, and the members whose rejoin is unfinished.
  */
-async function checkStores(
-  launcher: Launcher,
-  { local, isClustered }: Placement,
-  mayJoin: readonly NodeId[],
-): Promise<NodeId[]> {
+async function checkStores(launcher: Launcher, mayJoin: readonly NodeId[]): Promise<NodeId[]> {
+  const { local, isClustered } = launcher.plan.placement;
   const candidates = new Set(mayJoin);
   let outdated = 0;
   for (const id of local.keys()) {
@@ -176,6 +175,12 @@ async function checkStores(
     if (!(launcher.isOutdated(id) && mayJoin.includes(id) && hasMajority)) throw fault;
   }
   return [...candidates];
+}
+
+/** Rejects the started members that do not match the group's record, except for those that `refill` replaces. */
+async function matchRecord(launcher: Launcher, roster: Roster, started: RaftStatus[], refills: boolean): Promise<void> {
+  await Promise.all(started.map(({ self }) => roster.keepRecord(self)));
+  for (const { self } of started) if (!(refills && launcher.isOutdated(self))) launcher.record.mustMatch(self);
 }
 
 /** Replaces a member whose store has turned out to be an older copy after it started. It waits for a majority. */
@@ -194,14 +199,11 @@ async function refill(lifetime: Lifetime, launcher: Launcher, group: MemberGroup
 
 type JoinReason = NonNullable<Awaited<ReturnType<Launcher['reasonToJoin']>>>;
 
-/** Returns the candidates that must join. Unfinished joins come first, because they may be voters already. */
-async function joinersOf(
-  launcher: Launcher,
-  { local, isClustered }: Placement,
-  candidates: readonly NodeId[],
-): Promise<Map<NodeId, JoinReason>> {
+/** Returns the local members that must join. Unfinished joins come first, because they may be voters already. */
+async function joinersOf(launcher: Launcher, mayJoin: readonly NodeId[]): Promise<Map<NodeId, JoinReason>> {
+  const { local, isClustered } = launcher.plan.placement;
   const joiners: [NodeId, JoinReason][] = [];
-  for (const id of candidates) {
+  for (const id of await checkStores(launcher, mayJoin)) {
     const reason = await launcher.reasonToJoin(id);
     if (reason !== undefined) joiners.push([id, reason]);
   }
@@ -235,10 +237,7 @@ async function joinAtStart(
 }
 
 /** Starts members, and returns their statuses once they have loaded their stores. */
-async function startLocalMembers(
-  { roster }: { readonly roster: Roster },
-  local: ReadonlyMap<NodeId, string>,
-): Promise<RaftStatus[]> {
+async function startLocalMembers(roster: Roster, local: ReadonlyMap<NodeId, string>): Promise<RaftStatus[]> {
   const spawns = [...local].map(([self, node]) => roster.start(self, node));
   // A member that is still spawning when another fails would be left running.
   await Promise.allSettled(spawns);
