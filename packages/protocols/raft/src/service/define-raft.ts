@@ -19,6 +19,7 @@ import { raftError } from './errors.ts';
 import { withJoinSnapshot } from './join-snapshot.ts';
 import { type RaftMember, raftMember } from './member.ts';
 import { counterRaiser } from './pending-raise.ts';
+import { withQuorumPolling } from './quorum-polling.ts';
 import { diskStorage } from './store/disk-storage.ts';
 import { COMMAND_BYTES_MAX } from './store/raft-store.ts';
 
@@ -110,8 +111,10 @@ export function defineRaft<State, Command, Query, Result, Answer>(
   const core = defineCore(meta, name, raftMember, {
     tickMilliseconds,
     startsAlone: true,
-    companion: (ctx, start, running: RunningMachine, state) =>
-      withJoinSnapshot(ctx, state as RaftMember['State'], checks(ctx, start, running, state)),
+    companion(ctx, start, running: RunningMachine, state: RaftMember['State']) {
+      const companion = withJoinSnapshot(ctx, state, checks(ctx, start, running, state));
+      return withQuorumPolling(ctx, start.options as RaftMember['Options'], state, companion);
+    },
     memberEnded: (member): RaftRequest => ({ kind: 'member-ended', member }),
     storage: ({ options: { place, machine } }, { disk, owner }) =>
       place === null ? undefined : diskStorage(place, openVolume, machine, disk, raiseCounters, storageHost(owner)),

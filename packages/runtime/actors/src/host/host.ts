@@ -103,6 +103,8 @@ export interface Transport {
   flush(): void;
   /** @internal Keeps `send` from publishing a lone message. Call the result after each `send` to publish it. */
   deferEarlyFlush?(): () => void;
+  /** @internal Reports that a leader has passed a request on to followers on other threads, which will answer soon. */
+  expectQuorum?(): void;
   /** Returns whether the lane to the node has free capacity, and the node has not paused the actor `target`. */
   hasRoom(node: number, target?: number): boolean;
   /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */

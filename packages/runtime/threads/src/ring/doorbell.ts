@@ -19,7 +19,9 @@ import { integerOption } from './option.ts';
 export const VACANT = 0;
 export const AWAKE = 1;
 export const ASLEEP = 2;
-type NodeActivity = typeof VACANT | typeof AWAKE | typeof ASLEEP;
+/** Awake, and keeping its CPU core while the nodes that it wakes take turns on another. */
+export const LEADING = 3;
+type NodeActivity = typeof VACANT | typeof AWAKE | typeof ASLEEP | typeof LEADING;
 
 const DOORBELL_SLOTS_MAX = 1024;
 const SLOT_WORDS = 32;
@@ -75,7 +77,7 @@ export class Doorbell {
   }
 
   /** Called by the owner. The host sets VACANT for a dead node, so that it no longer counts as busy. */
-  set(activity: typeof VACANT | typeof AWAKE): void {
+  set(activity: Exclude<NodeActivity, typeof ASLEEP>): void {
     Atomics.store(this.#words, this.#word, activity);
   }
 
@@ -89,14 +91,16 @@ export class Doorbell {
 
   /**
    * Counts the nodes that are working or polling. With more of them than CPU cores, polling takes time from useful
-   * work.
+   * work. A leading node counts twice, because it is about to wake another.
    */
   busyNodes(): number {
     const words = this.#words;
     let busy = 0;
     const end = Math.min(words.length, (words[SLOTS_USED] as number) * SLOT_WORDS);
     for (let word = 0; word < end; word += SLOT_WORDS) {
-      if (Atomics.load(words, word) === AWAKE) busy++;
+      const activity = Atomics.load(words, word);
+      if (activity === AWAKE) busy++;
+      else if (activity === LEADING) busy += 2;
     }
     return busy;
   }

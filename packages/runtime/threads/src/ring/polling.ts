@@ -6,9 +6,12 @@
  * last gap in traffic was short, and rarely if gaps are long and recent polling found nothing. A sleeping node also
  * polls for the reply to its own ask.
  *
+ * A leader takes part in every hop from a client to a follower and back, and only one of those two is awake at a time.
+ * It therefore polls until its next request, and they sleep unless each has a CPU core. That saves two of four wake-ups.
+ *
  * Times are milliseconds on the clock of the `Pump`, which does the polling.
  */
-import type { Doorbell } from './doorbell.ts';
+import { AWAKE, type Doorbell, LEADING } from './doorbell.ts';
 import { integerOption } from './option.ts';
 
 export interface PollingOptions {
@@ -48,7 +51,31 @@ const SHORT_PAUSES_PER_SPIN = 64;
  * traffic.
  */
 const PAID_SPINS_FOR_LONG_SPIN = 32;
-const ASKS_UNPOLLED_MAX = 1_023;
+/** How long a leader polls after a request. It covers two wake-ups, and the work of a follower and a client. */
+const LEAD_MS = 1;
+/** A leader counts twice, its client may not have fallen asleep yet, and some requests wake a second follower. */
+const LEADER_EXTRA_NODES = 3;
+const SKIPPED_MAX = 1_023;
+
+/** Skips exponentially more attempts while they fail. */
+class Backoff {
+  private skipped = 0;
+  private left = 0;
+
+  tries(): boolean {
+    if (this.left === 0) return true;
+    this.left--;
+    return false;
+  }
+
+  succeeded(): void {
+    this.skipped >>= 1;
+  }
+
+  failed(): void {
+    this.left = this.skipped = Math.min(2 * this.skipped + 1, SKIPPED_MAX);
+  }
+}
 
 export class Polling {
   /** The numbers of spins that found work and that did not. */
@@ -60,13 +87,14 @@ export class Polling {
   declare private readonly spinMsMin: number;
   /**
    * `traffic`: work arrived and the rings have not been empty since. `spin` and `answer`: polling until the time
-   * `until`.
+   * `until`. `lead`: polling until `leadsUntil`.
    */
-  private phase: 'none' | 'traffic' | 'spin' | 'answer' = 'none';
+  private phase: 'none' | 'traffic' | 'spin' | 'answer' | 'lead' = 'none';
   private until = 0;
-  /** How many asks skip polling after an unsuccessful attempt, and how many of those remain. */
-  private asksUnpolled = 0;
-  private asksUnpolledLeft = 0;
+  private readonly asks = new Backoff();
+  private readonly leads = new Backoff();
+  /** When the node stops polling as a leader, or 0 if it does not. */
+  private leadsUntil = 0;
   /** When the rings were first found empty. */
   private idleSince = 0;
   private pausesAreShort = false;
@@ -101,9 +129,7 @@ export class Polling {
    * exponentially if that fails, as it does when the handler is slow or needs this CPU.
    */
   triesAsk(): boolean {
-    if (this.asksUnpolledLeft === 0) return this.spinMsMax > 0;
-    this.asksUnpolledLeft--;
-    return false;
+    return this.asks.tries() && this.spinMsMax > 0;
   }
 
   awaitAnswer(now: number): void {
@@ -111,9 +137,17 @@ export class Polling {
     this.until = now + WAKE_MS + this.spinMsMax;
   }
 
+  /** Called when a leader has passed a request on to its followers. It backs off if the next request comes too late. */
+  awaitQuorum(now: number): void {
+    if (this.leadsUntil !== 0) this.leads.succeeded();
+    else if (this.cores > 1 && this.spinMsMax > 0 && this.leads.tries()) this.doorbell.set(LEADING);
+    else return;
+    this.leadsUntil = now + LEAD_MS;
+  }
+
   /** Records that work has arrived. */
   found(): void {
-    if (this.phase === 'answer') this.asksUnpolled >>= 1;
+    if (this.phase === 'answer') this.asks.succeeded();
     else if (this.phase === 'spin') {
       this.spinsPaid++;
       this.paidInARow++;
@@ -128,6 +162,10 @@ export class Polling {
   polls(now: number): boolean {
     if (this.phase !== 'traffic') return true;
     this.idleSince = now;
+    if (this.leadsUntil !== 0) {
+      this.phase = 'lead';
+      return true;
+    }
     if (!this.maySpin()) return false;
     this.phase = 'spin';
     this.until = now + this.spinMs();
@@ -141,8 +179,12 @@ export class Polling {
   shouldContinue(polledAt: number): boolean {
     if (this.phase === 'answer') {
       if (polledAt < this.until && this.hasCore()) return true;
-      this.asksUnpolled = Math.min(2 * this.asksUnpolled + 1, ASKS_UNPOLLED_MAX);
-      this.asksUnpolledLeft = this.asksUnpolled;
+      this.asks.failed();
+    } else if (this.phase === 'lead') {
+      if (polledAt < this.leadsUntil && this.doorbell.busyNodes() <= this.cores + LEADER_EXTRA_NODES) return true;
+      this.leads.failed();
+      this.leadsUntil = 0;
+      this.doorbell.set(AWAKE);
     } else if (this.phase === 'spin') {
       if (polledAt < this.until) return true;
       this.spinsLost++;

@@ -203,6 +203,11 @@ export class Pump {
     this.scheduler.microtask(() => this.outside(this.pollForAnswer));
   }
 
+  /** Called when this node leads a group, and has passed a request on to its followers. */
+  expectQuorum(): void {
+    if (this.state === 'running') this.polling.awaitQuorum(this.scheduler.now());
+  }
+
   private readonly pollForAnswer = (): void => {
     this.scheduler.immediate(() => {
       this.hasExpected = false;

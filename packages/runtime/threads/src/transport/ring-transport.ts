@@ -185,6 +185,10 @@ export class RingTransport implements Transport {
     else this.deferred.isDue = true;
   }
 
+  expectQuorum(): void {
+    this.pump.expectQuorum();
+  }
+
   deferEarlyFlush(): () => void {
     const deferred = (this.deferred = { isDue: false as boolean });
     return () => {

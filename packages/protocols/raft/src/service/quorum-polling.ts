@@ -1,0 +1,26 @@
+/**
+ * Lets a leader's thread poll for its followers' answers instead of sleeping. That pays only in memory and within one process.
+ * Polling would delay the events of a disk or a socket.
+ */
+import type { Context } from '@troupe/actors';
+import type { Companion } from '@troupe/actors/internal';
+import { clientHost } from '@troupe/service-kit';
+import type { RaftRequest } from '../index.ts';
+import type { RaftMember } from './member.ts';
+
+export function withQuorumPolling(
+  ctx: Context,
+  { place }: RaftMember['Options'],
+  state: RaftMember['State'],
+  inner: Companion,
+): Companion {
+  if (place !== null || clientHost(ctx).process !== undefined) return inner;
+  const { transport } = ctx.cell.kernel.host;
+  return {
+    ...inner,
+    answer(request: RaftRequest | undefined) {
+      if (request?.kind === 'propose' && state.leadership?.peers.length) transport.expectQuorum?.();
+      return inner.answer(request);
+    },
+  };
+}
