@@ -36,7 +36,7 @@ const LOADED_BY_URL = /new URL\('(\.[^']+\.ts)', import\.meta\.url\)/g;
 const BUNDLED_URL = /new URL\("(\.[^"]+\.ts)", import\.meta\.url\)/g;
 
 /** Returns the bundled modules of a package. Modules that are loaded by URL keep their paths. */
-export async function joinModules({ folder, manifest, sources }: Package, root: string): Promise<BuiltFile[]> {
+export async function joinModules({ id, folder, manifest, sources }: Package, root: string): Promise<BuiltFile[]> {
   const exported = Object.values(manifest.exports ?? {}).filter((source) => source !== null);
   const loaded = sources
     .filter(({ path }) => !isTestMaterial(path))
