@@ -34,7 +34,7 @@ export const supervision: Part = {
     assert.deepEqual(differences(counts, plain.counts.toMap(), 5), []);
     return {
       rate: `${rate} files/s indexed on ${options.nodes} threads`,
-      load: "the identifiers in this repository's packages, read for the second time",
+      load: "the identifiers in this repository's packages, on a second reading",
       fault: `a thread was killed halfway; lost pieces read again: ${index.pieces.retried}`,
       check: `${format(counts.size)} identifiers in ${format(plain.files)} files match a single-threaded count`,
     };

@@ -101,7 +101,14 @@ export class Replicas<State> {
         const options = { self: replica.id, nodes: nodes.slice(0, -1) };
         // The episodes start every comparison themselves.
         const machine = { ...replica.machine, [HOOKS]: { isBuiltIn: true } };
-        replica.checks = logChecks('model', machine)(replica.ctx, { group, options }, replica.running);
+        // The replicas have no store, so their log is never replayed.
+        const checks = logChecks(
+          'model',
+          machine,
+          () => null,
+          () => [0, 0],
+        );
+        replica.checks = checks(replica.ctx, { group, options }, replica.running);
       }
       this.lifetime = lifetime;
       this.checks = new GroupChecks(lifetime, 'model', { ids: () => nodes, find: (id) => refs.get(id) }, faults);
