@@ -11,18 +11,22 @@ import { groupName } from './launcher.ts';
 import type { Roster } from './roster.ts';
 import { remoteStatuses } from './store-age.ts';
 
-/** On threads, logs a warning if the list is outdated. A listed name without a store has already failed the start. */
-export function warnIfOutdated({ host, name }: Lifetime, statuses: readonly RaftStatus[]): void {
+/**
+ * On threads, logs a warning if the list is outdated, and returns the listed members that have been removed. A listed name
+ * without a store has already failed the start.
+ */
+export function warnIfOutdated({ host, name }: Lifetime, statuses: readonly RaftStatus[]): NodeId[] {
   const newest = statuses.reduce((one, other) => (other.lastLogIndex > one.lastLogIndex ? other : one));
   const members = membersOf(newest.configuration);
   const started = statuses.map(({ self }) => self);
   const missing = members.filter((id) => !started.includes(id));
   const idle = started.filter((id) => !members.includes(id));
-  if (missing.length + idle.length === 0) return;
+  if (missing.length + idle.length === 0) return [];
   host.log.warn(
     { name, missing, idle },
     "the members that Raft was started with differ from the cluster's configuration: missing members are not running",
   );
+  return idle;
 }
 
 /** Across processes, logs how the list and this process's member, if it has started one, differ from the group. */

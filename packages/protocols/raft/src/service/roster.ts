@@ -37,6 +37,8 @@ export class Roster {
   private readonly owned = new Map<NodeId, OwnedRef<never>>();
   /** The members that are registered with the receptionist now. */
   private listed: ReadonlyMap<NodeId, MemberRef> = new Map();
+  /** The members that were started from an outdated list. On threads, the group's record does not name them. */
+  readonly removed = new Set<NodeId>();
   /** Called after this handle has started a member. */
   readonly startListeners = new Set<(id: NodeId, node: string) => void>();
   /** Called after a member has been stopped, because its store does not match the group. */
@@ -131,6 +133,7 @@ export class Roster {
       joinedAfter,
     );
     this.owned.set(id, ref);
+    this.removed.delete(id);
     this.members.add(id, ref as unknown as MemberRef);
     for (const listener of this.startListeners) listener(id, systemNode);
   }
@@ -196,10 +199,12 @@ export class Roster {
   /** Makes the members that this handle starts save their states before they stop. */
   saveAtStop(): void {
     if (!this.launcher?.savesAtStop) return;
-    const { members, owned, parts } = this;
+    const { members, owned, parts, record } = this;
+    // A removed member receives nothing from the leader, so it can neither replay its log nor catch up.
+    const isMember = (id: NodeId): boolean => !this.removed.has(id) && record.intentOf(id) !== 'removed';
     const started = {
-      ids: () => members.ids,
-      local: () => [...owned.keys()],
+      ids: () => members.ids.filter(isMember),
+      local: () => [...owned.keys()].filter(isMember),
       find: (id: string) => members.find(id as NodeId),
     };
     saveAtStop(parts.lifetime, started, async (ask, position) => {

@@ -102,7 +102,7 @@ export async function start<Command, Query, Result, Answer>(
     if (placement.isClustered) acceptInvitations(lifetime, handle.memberGroup);
     if (placement.isClustered)
       await warnOfOwnMember(lifetime, machine, handle.roster, statuses[0], listed.members, former);
-    else if (joining.size === 0) warnIfOutdated(lifetime, statuses);
+    else if (joining.size === 0) for (const id of warnIfOutdated(lifetime, statuses)) handle.roster.removed.add(id);
     return handle;
   });
 }
