@@ -6,10 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { gunzipSync } from 'node:zlib';
 import { createSystem, type RefOf } from 'troupe';
 import * as raft from 'troupe/raft';
-import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { type Counter, Store } from './fixtures/definitions.ts';
-import { inThisCheckout } from './fixtures/installations.ts';
+import { readInPlace } from './fixtures/installations.ts';
 import { RELEASES } from './fixtures/releases.ts';
 import { troupe } from './fixtures/troupe.ts';
 
@@ -53,8 +52,7 @@ describe.each(RELEASES)('release %s', (release) => {
   });
 
   it('restores a system snapshot that names modules of Troupe which have moved', async () => {
-    const stored = decodeSnapshot(readFileSync(join(folder, 'system-snapshot')));
-    const restore = relocateSnapshot(stored, inThisCheckout);
+    const restore = readInPlace(readFileSync(join(folder, 'system-snapshot')));
     await using system = await createSystem({ nodes: 3, restore });
     const counter = await system.whereis<RefOf<typeof Counter>>('counter');
     expect(await counter?.ask.add(1)).toBe(42);

@@ -14,10 +14,9 @@ import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
-import { decodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { afterAll, describe, expect, it } from 'vitest';
 import { Store } from './fixtures/definitions.ts';
-import { inThisCheckout } from './fixtures/installations.ts';
+import { readInPlace } from './fixtures/installations.ts';
 import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { Checkout, PaxosStore, PbftStore } from './fixtures/service-definitions.ts';
@@ -30,8 +29,7 @@ describe.each(releasesFrom('0565a5db'))('a system snapshot of release %s', (rele
   const sample = unpackSample(release, 'system-snapshots');
   afterAll(() => sample[Symbol.dispose]());
 
-  const read = (file: string): SystemSnapshot =>
-    relocateSnapshot(decodeSnapshot(readFileSync(join(sample.path, file))), inThisCheckout);
+  const read = (file: string): SystemSnapshot => readInPlace(readFileSync(join(sample.path, file)));
 
   const restore = (service: string): Promise<System> =>
     createSystem({ nodes: 'inline', logLevel: 'fatal', restore: read(`${service}.tarball`) });
