@@ -55,6 +55,8 @@ else {
   for (const { id, folder, sources } of packages)
     for (const { path } of sources) if (isShipped(path)) replace(path, path.replace(folder, folders.get(id) ?? folder));
   for (const { manifest } of packages) replace(`node_modules/${manifest.name}`);
+  // It finds the modules to mutate by their paths in this checkout.
+  replace('test/mutations.ts');
   const problems = await run();
   for (const problem of problems) console.error(problem);
   console.log(
