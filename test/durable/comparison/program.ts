@@ -59,12 +59,14 @@ class Generator {
   readonly runs = new Map<string, 'Order' | 'Sync'>();
   readonly #choose: Choose;
   readonly #hasThreads: boolean;
+  readonly #kills: boolean;
   #nextId = 0;
   #customer = '';
   /** The customer's orders, each with the number of events that it still needs. */
   #orders = new Map<string, number>();
 
-  constructor(choose: Choose, hasThreads: boolean) {
+  constructor(choose: Choose, hasThreads: boolean, kills: boolean) {
+    this.#kills = kills;
     this.#hasThreads = hasThreads;
     this.#choose = choose;
   }
@@ -113,7 +115,8 @@ class Generator {
     if (kind === 'job') return { kind, task: this.task(line, ['none', 'ask']) };
     if (kind === 'tell') return { kind, task: this.task(line, ['tell']) };
     // Runs wait in the order of their arrival, and an entity's messages to different threads can arrive in any order.
-    const mayOvertake = route === 'entity' && this.#hasThreads;
+    // A run whose host is killed asks for its slot again only when it has been recovered.
+    const mayOvertake = (route === 'entity' && this.#hasThreads) || this.#kills;
     if (kind === 'sync')
       return this.#begin('Sync', run, [this.task(mayOvertake ? `sync ${run}` : line, ['none', 'ask'])]);
     return (kind === 'event' && this.#event()) || this.#order(run);
@@ -152,8 +155,8 @@ class Generator {
   }
 }
 
-export function generateProgram(choose: Choose, hasThreads: boolean): Program {
-  const generator = new Generator(choose, hasThreads);
+export function generateProgram(choose: Choose, hasThreads: boolean, kills: boolean): Program {
+  const generator = new Generator(choose, hasThreads, kills);
   const customers = Object.fromEntries(CUSTOMERS.map((name) => [name, generator.script(name)]));
   if (choose('burst', 12) === 1) customers['crowd'] = [generator.burst()];
   const schedules = (['job', 'run'] as const)

@@ -95,7 +95,7 @@ export default defineProcessSimulation<Record<string, Application>, Run>({
     const deployment = drawDeployment(choose);
     return {
       deployment,
-      program: generateProgram(choose, deployment.processes.web.threads > 0),
+      program: generateProgram(choose, deployment.processes.web.threads > 0, deployment.kills),
       oracle: { store: 'memory', role: 'host', parts: PARTS, threads: 0, effects: {} },
       differences: [],
     };

@@ -23,8 +23,9 @@ export interface WorkflowOptions<Input = unknown> {
   /** How long a run is kept after it has ended, in milliseconds. It may be Infinity. @default 604800000 (seven days) */
   readonly retention?: number;
   /**
-   * Further runs are saved, and wait in the order of their arrival. A run keeps its slot while it sleeps or is parked, so
-   * it must not wait for a child that needs the same slot. A number is short for `{ limit }`.
+   * Further runs are saved, and wait in the order of their arrival, which a crash can change. A run keeps its slot
+   * while it sleeps or is parked, so it must not wait for a child that needs the same slot. A number is short for
+   * `{ limit }`.
    */
   readonly concurrency?: number | ConcurrencyOptions<Input>;
   /**
