@@ -6,6 +6,10 @@ const PBFT_SEEDS = { 1: 57, 3: 8, 4: 5, 7: 14, 10: 8, 11: 5, 16: 28, 17: 27, 18:
 
 /** The tests of the previous release that fail on this checkout. Each reason says why no correct program breaks. */
 export const REASONS: Reasons = {
+  'packages/pbft/src/sim/pbft.long.test.ts': {
+    'PBFT, explored with four replicas, one request and an equivocating primary > agrees in every state':
+      'It pins the number of states, which has changed with the fields of a replica. The property still holds in all of them.',
+  },
   'packages/pbft/src/sim/pbft.test.ts': Object.fromEntries(
     Object.entries(PBFT_SEEDS).map(([bug, seed]) => [
       `the PBFT simulation > finds pbft-${bug} with seed ${seed}, which passes without the bug`,

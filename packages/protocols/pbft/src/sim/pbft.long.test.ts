@@ -6,7 +6,7 @@ const loaded = await loadSimulation('pbft');
 
 describe('PBFT, explored with four replicas, one request and an equivocating primary', () => {
   it('agrees in every state', { timeout: 120_000 }, () => {
-    expect(explore(loaded.simulation)).toMatchObject({ verdict: 'holds', states: 64_295, depth: 23, neverHeld: [] });
+    expect(explore(loaded.simulation)).toMatchObject({ verdict: 'holds', states: 64_455, depth: 23, neverHeld: [] });
   });
 
   it('finds a view change that drops a prepared batch', { timeout: 120_000 }, () => {
