@@ -115,6 +115,42 @@ describe.each(ENGINES)('a clean stop on %s', (engine) => {
     expect((await run(cached, edited)).answer).toBe(5_001);
   });
 
+  it.each<[string, Machine['apply']]>([
+    ['is unused', () => {}],
+    [
+      'is a cache',
+      (state, amount) => {
+        if (!(state.seen instanceof Set)) state.seen = new Set();
+        state.seen.add(amount);
+      },
+    ],
+  ])('keeps the past of a machine that passes a Set to JSON, if the Set %s', async (_, note) => {
+    const upTo = (limit: number): Machine => ({
+      ...setAsJson,
+      apply(state, amount, at) {
+        note(state, amount, at);
+        state.total += Math.min(amount, limit);
+      },
+      query: cached.query,
+    });
+    expect((await run(upTo(Infinity), upTo(1_000), upTo(1_000))).answer).toBe(5_003);
+  });
+
+  it.each([
+    ['passes a Set to JSON', setAsJson],
+    ['omits a field', omitsSet],
+  ])('recovers from an edit to a machine whose snapshot %s', async (_, machine) => {
+    const edited: Machine = { ...machine, apply: (state, amount, at) => correct.apply(state, 2 * amount, at) };
+    await simulateProcesses({ processes: { a: mainOf(engine, machine) } }, async (world) => {
+      await allUp(world);
+      await world.call('a', ({ handle }) => handle.propose(5_000));
+      await world.upgrade('a', mainOf(engine, edited));
+      await world.sleep(5_000);
+      await world.upgrade('a', mainOf(engine, correct));
+      expect(await world.call('a', ({ handle }) => handle.read(null))).toEqual([5_000, 1]);
+    });
+  });
+
   it('keeps the past of a machine with a cache and a large snapshot', async () => {
     const large: Machine = { ...cached, snapshot: ({ total }) => Buffer.from(`${total}`.padStart(200_000)) };
     const edited: Machine = { ...large, apply: (state, amount) => (state.total += Math.min(amount, 1_000)) };
@@ -146,7 +182,12 @@ it('sends a new Raft member the past of a machine with a cache, after an edit', 
   });
 });
 
-it.each(['cluster', 'parties'] as const)('runs no old command on a replaced PBFT replica (%s)', async (deployment) => {
+it.each([
+  ['cluster', 'running'],
+  ['parties', 'running'],
+  ['cluster', 'crashed'],
+  ['parties', 'crashed'],
+] as const)('runs no old command on a replaced PBFT replica (%s, primary %s)', async (deployment, primary) => {
   const original = replicaOf(deployment, (state, amount) => (state.total += amount));
   const amounts: number[] = [];
   const edited = (state: { total: number }, amount: number): number => {
@@ -157,9 +198,10 @@ it.each(['cluster', 'parties'] as const)('runs no old command on a replaced PBFT
     const add = (amount: number) => world.call('b', (handle) => handle.propose(amount, { timeout: 30_000 }));
     await allUp(world);
     await add(5);
-    await Promise.all(processes.map((name) => world.stop(name)));
-    await Promise.all([...'abc'].map((name) => world.upgrade(name, replicaOf(deployment, edited))));
-    await world.upgrade('d', replicaOf(deployment, edited, true));
+    if (primary === 'crashed') await world.kill('a');
+    await Promise.all([...(primary === 'crashed' ? 'bcd' : 'abcd')].map((name) => world.stop(name)));
+    await Promise.all([...'bcd'].map((name) => world.upgrade(name, replicaOf(deployment, edited))));
+    await world.upgrade('a', replicaOf(deployment, edited, true));
     expect(await add(1)).toBe(105);
     await world.sleep(5_000);
     expect(amounts).toEqual(processes.map(() => 1));

@@ -63,6 +63,8 @@ export class RestoreCheck<Whole = unknown> {
   readonly #code: Fallback['code'];
   /** The stored snapshot, until the replay has reached its position. */
   #fallback: Fallback | undefined;
+  /** The fallback that has replaced the replayed state, without its data. */
+  #used: { readonly fallback: Omit<Fallback, 'data'>; readonly restoredHash: number } | undefined;
   #hasWarned = false;
 
   /** @param name the name of the value in the store */
@@ -93,7 +95,7 @@ export class RestoreCheck<Whole = unknown> {
     const host = clientHost(this.#ctx);
     const start = host.now();
     const isLate = (): boolean => host.now() - start > within;
-    let data: Uint8Array | undefined;
+    let data: Uint8Array;
     let difference: Difference | undefined;
     try {
       data = this.#state.snapshot();
@@ -102,27 +104,17 @@ export class RestoreCheck<Whole = unknown> {
       else if (CHECK_PER_SNAPSHOT_TIME * (host.now() - start) > within) difference = NO_TIME;
       else difference = differenceOf(state, this.#state.userState(this.#state.restore(data)), isLate);
     } catch (error) {
-      difference = {
-        kind: 'unusable',
-        detail: `Taking or restoring it threw: ${(error as Error | undefined)?.message}`,
-      };
+      this.#warn({ kind: 'changed', detail: `Taking or restoring it threw: ${(error as Error | undefined)?.message}` });
+      return false;
     }
+    if (this.#used !== undefined && this.#used.restoredHash === hashOfFields(state, null))
+      // The state is still the fallback's, so only the log has what that omits.
+      return this.#keepLog({ ...this.#used.fallback, position, data });
     if (difference === undefined) return true;
     this.#warn(difference);
-    if (data === undefined || difference.kind === 'unusable') return false;
     const fields = typeof state === 'object' && state !== null && isRecord(state) ? Object.keys(state) : null;
     const hash = difference.kind === 'hidden' ? null : hashOfFields(state, fields);
-    const fallback: Fallback = {
-      format: FORMAT,
-      position,
-      code: this.#code,
-      fields,
-      hash,
-      detail: difference.detail,
-      data,
-    };
-    writeLargeValue(this.#store(), this.#name, plainToBytes(fallback));
-    return false;
+    return this.#keepLog({ format: FORMAT, position, code: this.#code, fields, hash, detail: difference.detail, data });
   }
 
   /**
@@ -137,6 +129,9 @@ export class RestoreCheck<Whole = unknown> {
       if (!hasFailed && this.#keepsReplay(fallback)) return false;
       this.#state.replace(this.#state.restore(fallback.data));
       this.usedAt = fallback.position;
+      const restoredHash = hashOfFields(this.#state.userState(this.#state.current()), null);
+      const { data: _, ...header } = fallback;
+      if (fallback.hash !== null && restoredHash !== null) this.#used = { fallback: header, restoredHash };
     } catch (error) {
       if (hasFailed) throw error;
       // The machine no longer reads the format of the fallback.
@@ -144,7 +139,7 @@ export class RestoreCheck<Whole = unknown> {
     }
     this.#ctx.log.warn(
       { member: this.#ctx.name, difference: fallback.detail },
-      'a member replayed its log to another state than it had when it stopped, so it continues from its snapshot. If that snapshot omits data, start the previous code with a corrected snapshot and restore',
+      'a member replayed its log to another state than it had when it stopped, so it continues from its snapshot. If that snapshot omits data, kill the process, and start the previous code with a corrected snapshot and restore',
     );
     return true;
   }
@@ -152,8 +147,13 @@ export class RestoreCheck<Whole = unknown> {
   /** Call it when a durable snapshot has this position. */
   dropUpTo(position: number): void {
     if (position < (this.pending ?? 0)) return;
-    this.#fallback = undefined;
+    this.#fallback = this.#used = undefined;
     writeLargeValue(this.#store(), this.#name, null);
+  }
+
+  #keepLog(fallback: Fallback): false {
+    writeLargeValue(this.#store(), this.#name, plainToBytes(fallback));
+    return false;
   }
 
   #keepsReplay({ code, fields, hash, data }: Fallback): boolean {

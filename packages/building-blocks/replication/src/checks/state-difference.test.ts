@@ -16,8 +16,8 @@ class Secret {
 }
 
 it.each([
-  [{ flags: new Map() }, 'unusable', 'state.flags has the type Map, and is restored as Object.'],
-  [{ list: [{ seen: new Set([1]) }] }, 'unusable', 'state.list.0.seen has the type Set, and is restored as Object.'],
+  [{ flags: new Map() }, 'changed', 'state.flags has the type Map, and is restored as Object.'],
+  [{ list: [{ seen: new Set([1]) }] }, 'changed', 'state.list.0.seen has the type Set, and is restored as Object.'],
   [{ at: new Date(0) }, 'changed', 'state.at has the type Date, and is restored as string.'],
   [{ best: -Infinity }, 'changed', 'state.best has the type number, and is restored as null.'],
   [{ point: new Point() }, 'changed', 'state.point has the type Point, and is restored as Object.'],

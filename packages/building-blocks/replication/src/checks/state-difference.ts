@@ -10,10 +10,9 @@ import { isStoreInternal } from '@troupe/state-machine/internal';
 export interface Difference {
   /**
    * - `changed`: a value is missing or different. It may be a cache.
-   * - `unusable`: a Map or Set has become a plain object, on which the machine cannot work.
    * - `hidden`: nothing visible differs, but private fields, a closure or a native object may.
    */
-  readonly kind: 'changed' | 'unusable' | 'hidden';
+  readonly kind: 'changed' | 'hidden';
   /** A sentence that names the path, and no values. */
   readonly detail: string;
 }
@@ -50,9 +49,8 @@ export function differenceOf(state: unknown, restoredState: unknown, isLate?: ()
     const { original, restored } = pair;
     const type = typeOf(original);
     if (type !== typeOf(restored)) {
-      const isUnusable = (types.isMap(original) || types.isSet(original)) && typeOf(restored) === 'Object';
       const detail = `${pathOf(pair)} has the type ${type}, and is restored as ${typeOf(restored)}.`;
-      return { kind: isUnusable ? 'unusable' : 'changed', detail };
+      return { kind: 'changed', detail };
     }
     if (type === 'function' || (isObject(original) && hidesData(original)))
       hidden ??= { kind: 'hidden', detail: `${pathOf(pair)} has the type ${type}, which cannot be inspected.` };

@@ -71,6 +71,19 @@ describe('the checkpoint interval', { timeout: 60_000 }, () => {
     expect(cluster.each('stableCheckpoint')).toEqual(all(4 * K));
   });
 
+  it.each([
+    ['replaces a crashed primary', false, 1, 2 * K],
+    ['keeps a running primary that was not asked', true, 0, K],
+  ])('%s when the backups are asked for a checkpoint', (_, isUp, view, checkpoint) => {
+    const { cluster, writeUntil } = group();
+    writeUntil(K + 5);
+    cluster.node(0).isUp = isUp;
+    for (const backup of [1, 2, 3]) cluster.ask(backup, { kind: 'fill-interval' });
+    cluster.tick(100);
+    expect(cluster.each('view').slice(1)).toEqual([view, view, view]);
+    expect(cluster.each('stableCheckpoint').slice(1)).toEqual([checkpoint, checkpoint, checkpoint]);
+  });
+
   it('needs the signature of every replica', () => {
     const { cluster } = group();
     const { settings, consents } = cluster.state(0);

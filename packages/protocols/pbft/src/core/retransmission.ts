@@ -17,11 +17,9 @@ import { broadcast, isPrimary, type Replica, send, sendFrame } from './replica.t
 import { suspect } from './requests.ts';
 import { certificateUpTo, offerCheckpoint, trackPeer } from './retention.ts';
 import { needsState, type PbftState, type Slot } from './state.ts';
-import { statusMessage } from './status.ts';
-import { announceViewChange, onWantedView } from './view-change.ts';
+import { IDLE_STATUS_PERIODS, statusMessage } from './status.ts';
+import { announceViewChange, onPeerAlive, onWantedView } from './view-change.ts';
 
-/** An idle replica sends its status once in this many periods. */
-const IDLE_STATUS_PERIODS = 8;
 /** The number of sequence numbers whose messages are resent in response to one status. */
 const RESENT_SLOTS_MAX = threshold('pbft.retransmission.resentSlotsMax', 32, [2, 5]);
 
@@ -48,6 +46,7 @@ export function onStatus(replica: Replica, peer: NodeId, status: MessageOf<'stat
   const { state, settings, durable, rules } = replica;
   observeClock(state.clock, settings, peer, replica.now, status.time);
   onWantedView(replica, peer, status.wantedView);
+  onPeerAlive(replica, peer);
   for (const client of status.suspects) suspect(replica, client);
   trackPeer(replica, peer, status);
   noteConsent(replica, peer, status);

@@ -42,7 +42,7 @@ export interface PbftState {
   isSplit?: boolean;
   /** The sequence number at which the host asked for a local snapshot. */
   saveFrom?: number | undefined;
-  /** As the primary, the replica orders empty batches up to this checkpoint. */
+  /** The primary orders empty batches up to this checkpoint, and a backup waits for them. */
   fillsTo?: number;
   /** Absent before the first checkpoint. */
   interval?: Interval;

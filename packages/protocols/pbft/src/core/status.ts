@@ -8,6 +8,9 @@ import { missingSealVotes } from './sealing.ts';
 import type { PbftStatus } from './shape.ts';
 import { isStalled, needsState, type PbftState } from './state.ts';
 
+/** An idle replica sends its status once in this many periods. */
+export const IDLE_STATUS_PERIODS = 8;
+
 export function statusMessage(replica: Replica): MessageOf<'status'> {
   const { state, settings, durable, now } = replica;
   return {

@@ -19,7 +19,10 @@ import { prePrepare } from './ordering.ts';
 import { sendingTicks } from './pacing.ts';
 import { broadcastFrame, isPrimary, persist, type Replica, sendFrame, sign } from './replica.ts';
 import { isStalled, needsState, type PbftState, windowMax } from './state.ts';
-import { askForView } from './status.ts';
+import { askForView, IDLE_STATUS_PERIODS } from './status.ts';
+
+/** The value of `watched` while a backup waits for the empty batches that lead to a checkpoint. */
+const FILL = '#fill';
 
 /**
  * Advances the view-change timer by one period.
@@ -30,7 +33,7 @@ export function runViewTimer(replica: Replica, overdue: string | null): void {
   const { state, settings, durable, rules } = replica;
   // A replica that is fetching state cannot tell whether the primary makes progress.
   if (durable.isActive && needsState(state)) return;
-  const blocked = blockedSequence(state);
+  const blocked = blockedSequence(state) ?? (overdue === null && awaitsFill(replica) ? FILL : null);
   if (
     durable.isActive &&
     (state.watched === null || !(state.pending.has(state.watched) || state.watched === blocked))
@@ -51,10 +54,26 @@ function blockedSequence(state: PbftState): string | null {
   return pending.size > 0 && lastPrepared > lastExecuted && isStalled(state) ? `#${lastExecuted + 1}` : null;
 }
 
+function awaitsFill(replica: Replica): boolean {
+  const { state } = replica;
+  return (state.fillsTo ?? 0) > state.lastExecuted && isStalled(state) && !isPrimary(replica);
+}
+
+/**
+ * Only an unresponsive primary is replaced for the sake of empty batches. A faulty party could otherwise replace a correct
+ * one, by asking only the backups for a checkpoint.
+ */
+export function onPeerAlive({ state, settings, durable }: Replica, peer: NodeId): void {
+  if (durable.isActive && state.watched === FILL && peer === primaryOf(settings, durable.view)) state.waited = 0;
+}
+
 /** The primary gets extra time to send the pending requests, up to the size of one batch, or to send its NEW-VIEW. */
 function timeoutOf({ state, settings, durable }: Replica): number {
   if (!durable.isActive)
     return settings.viewChangeTicks + sendingTicks(durable.announcement?.length ?? 0, settings.nodes.length ** 2);
+  // An idle primary shows that it is alive only with its next status.
+  if (state.watched === FILL)
+    return Math.max(settings.viewChangeTicks, (IDLE_STATUS_PERIODS + 2) * settings.retransmitTicks);
   let bytes = 0;
   for (const usage of state.usage.values()) bytes += usage.bytes;
   return settings.viewChangeTicks + sendingTicks(Math.min(bytes, settings.requestBytesMax), settings.nodes.length);

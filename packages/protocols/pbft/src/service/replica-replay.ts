@@ -49,6 +49,7 @@ export function replayChecks(
           position: agreedPosition(),
           lastExecuted: core.lastExecuted,
           isBusy: core.running !== null,
+          viewChangeTicks: core.settings.viewChangeTicks,
         } satisfies AgreedPosition;
       // The state is ahead of the position while a batch runs over several turns.
       if (request?.kind === 'check-restore' && (running.at?.index ?? 0) !== position)

@@ -12,6 +12,7 @@ export interface AgreedPosition {
   readonly lastExecuted: number;
   /** Whether its machine is at work, for example on a large checkpoint. */
   readonly isBusy: boolean;
+  readonly viewChangeTicks: number;
 }
 
 /** The group may lack a quorum, or have a primary of release 0.5, so the wait ends when it is idle. @units milliseconds */
@@ -37,12 +38,13 @@ export async function reachCheckpoint(
       { kind },
       { timeout: Math.max(1, Math.ceil(Math.min(TIMEOUT.idle, left()))) },
     );
-  let progress = { lastExecuted: -1, at: host.now() };
-  for (let polls = 0; left() > 0 && host.now() < progress.at + TIMEOUT.idle; polls++) {
+  let progress = { lastExecuted: -1, until: host.now() + TIMEOUT.idle };
+  for (let polls = 0; left() > 0 && host.now() < progress.until; polls++) {
     const agreed = await ask<AgreedPosition>(member, 'agreed-position');
     if (agreed !== undefined && agreed.position >= position) return;
+    // The backups may first have to replace a primary that has crashed.
     if (agreed !== undefined && (agreed.isBusy || agreed.lastExecuted > progress.lastExecuted))
-      progress = { lastExecuted: agreed.lastExecuted, at: host.now() };
+      progress = { lastExecuted: agreed.lastExecuted, until: host.now() + agreed.viewChangeTicks + TIMEOUT.idle };
     if (polls % POLLS_PER_REQUEST === 0) for (const id of ids()) void ask(id, 'fill-interval');
     await host.sleep(POLL_MILLISECONDS);
   }
