@@ -29,3 +29,4 @@ export {
   snapshotPages,
   trustMethods,
 } from './pages/paged-snapshots.ts';
+export { PlainReader, PlainWriter } from './plain/plain-bytes.ts';

@@ -131,6 +131,13 @@ export class PlainWriter {
     this.natural(length);
   }
 
+  /** Writes the bytes of another writer as a `Uint8Array`, without allocating one. */
+  embed(other: PlainWriter): void {
+    if (other.position >= HOST_LENGTH_MIN) return this.arrayView(other.written);
+    this.beginBytes(other.position);
+    this.copy(other.bytes, 0, other.position);
+  }
+
   write(value: unknown, depth: number): void {
     if (depth > DEPTH_MAX) throw notPlain('a cycle, or data too deep');
     switch (typeof value) {
@@ -315,6 +322,14 @@ export class PlainReader {
     const tag = this.byte();
     if (tag !== expected) throw malformed(name, tag);
     return this.natural();
+  }
+
+  /** Skips the header of a `Uint8Array` if one is next, so that `read` returns the value that `embed` wrote. */
+  entersEmbedded(): boolean {
+    if (this.bytes[this.position] !== Tag.View) return false;
+    this.skip(2);
+    this.natural();
+    return true;
   }
 
   /** Reads a `Uint8Array` as a view, without copying. */

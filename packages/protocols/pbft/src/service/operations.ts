@@ -5,7 +5,8 @@
  * Replicas compare results byte for byte, so results use the canonical encoding of `plainToBytes`.
  */
 import { type Block, BlockReader } from '@troupe/replication';
-import { plainFromBytes, plainSize, plainToBytes } from '@troupe/state-machine';
+import { plainSize, plainToBytes } from '@troupe/state-machine';
+import { PlainReader, PlainWriter } from '@troupe/state-machine/internal';
 
 const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4 } as const;
 
@@ -49,36 +50,44 @@ export function decodeOperation(data: Uint8Array): unknown[] {
   return isWhole && values.length <= CALLS_PER_OPERATION_MAX ? values : [];
 }
 
-/** Calls `run` for each value and encodes the results. An exception becomes a `Failure`. */
+/** Reused, because allocating a buffer costs more than encoding a small result. */
+let spareWriters: [PlainWriter, PlainWriter] | undefined;
+const SPARE_BYTES_MAX = 1 << 20;
+
+/** Calls `run` for each value and encodes the results. An exception becomes the arguments of a `Failure`. */
 export function encodeResults(values: readonly unknown[], run: (value: unknown) => unknown): Uint8Array {
-  const results: unknown[] = [];
+  const [all, one] = spareWriters ?? [new PlainWriter(), new PlainWriter()];
+  spareWriters = undefined;
+  all.position = 0;
+  all.beginArray(values.length);
+  const numbers: number[] = [];
   let bytes = 0;
-  let isNumeric = true;
   for (const value of values) {
-    let result: unknown;
     try {
-      result = run(value);
+      const result = run(value);
       if (typeof result === 'number' && !Number.isNaN(result)) {
-        results.push(result);
+        numbers.push(result);
+        all.write(result, 1);
         continue;
       }
       const size = plainSize(result, RESULTS_BYTES_MAX);
-      if (size === null) result = new Failure('the result is not plain data');
+      if (size === null) all.write(['the result is not plain data', false], 1);
       else if (bytes + size > RESULTS_BYTES_MAX)
-        result = new Failure(`the results of one request exceed ${RESULTS_BYTES_MAX} bytes`, size <= RESULTS_BYTES_MAX);
+        all.write([`the results of one request exceed ${RESULTS_BYTES_MAX} bytes`, size <= RESULTS_BYTES_MAX], 1);
       else {
         bytes += size;
         // Encoded now, because the next command may mutate an object that the machine has returned.
-        result = plainToBytes(result);
+        one.position = 0;
+        one.write(result, 0);
+        all.embed(one);
       }
     } catch (error) {
-      result = new Failure(String(error instanceof Error ? error.message : error).slice(0, 1_000));
+      all.write([String(error instanceof Error ? error.message : error).slice(0, 1_000), false], 1);
     }
-    isNumeric = false;
-    results.push(result instanceof Failure ? [result.message, result.isCrowdedOut] : result);
   }
-  if (!isNumeric) return tagged(Encoding.Plain, plainToBytes(results));
-  return tagged(Encoding.Numbers, new Uint8Array(new Float64Array(results as number[]).buffer));
+  if (all.capacity + one.capacity <= SPARE_BYTES_MAX) spareWriters = [all, one];
+  if (numbers.length < values.length) return tagged(Encoding.Plain, all.written);
+  return tagged(Encoding.Numbers, new Uint8Array(new Float64Array(numbers).buffer));
 }
 
 /** Checkpoints contain this failure, so its text must not change. */
@@ -91,12 +100,15 @@ export function encodeSealedResults(commands: readonly unknown[]): Uint8Array {
 
 /** Returns one value or `Failure` per call. The bytes are trusted, because a correct replica has vouched for them. */
 export function decodeResults(data: Uint8Array): ArrayLike<unknown> {
-  const body = new Uint8Array(data.subarray(1));
-  if (data[0] === Encoding.Numbers) return new Float64Array(body.buffer);
-  return (plainFromBytes(body) as (number | Uint8Array | [string, boolean])[]).map((result) => {
-    if (typeof result === 'number') return result;
-    return Array.isArray(result) ? new Failure(...result) : plainFromBytes(result);
-  });
+  if (data[0] === Encoding.Numbers) return new Float64Array(new Uint8Array(data.subarray(1)).buffer);
+  const reader = new PlainReader(data.subarray(1));
+  const results: unknown[] = [];
+  for (let left = reader.beginArray(); left > 0; left--) {
+    const isValue = reader.entersEmbedded();
+    const result = reader.read(0);
+    results.push(isValue || typeof result === 'number' ? result : new Failure(...(result as [string, boolean])));
+  }
+  return results;
 }
 
 function tagged(encoding: number, body: Uint8Array): Uint8Array {
