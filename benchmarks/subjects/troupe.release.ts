@@ -9,6 +9,7 @@ import { runtimeOf } from './installed-runtime.ts';
 import type { Prepare, Subject } from './subject.ts';
 import { dht } from './troupe.dht.ts';
 import { firstPut } from './troupe.raft.first-put.ts';
+import { raft } from './troupe.raft.ts';
 
 const VERSION = '0.5.0';
 const COMMIT = 'e4ddd791';
@@ -22,7 +23,10 @@ export const subjects: readonly Subject[] = [
     note: `release ${VERSION}, with the same settings as troupe`,
     unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
     preload: () => runtimeOf(releaseRoot()),
-    suites: { raft: { 'first-put': () => firstPut(releaseRoot()) }, dht: only(dht, 'put-64', 'put-durable-64') },
+    suites: {
+      raft: { ...only(raft, 'put-memory-256'), 'first-put': () => firstPut(releaseRoot()) },
+      dht: only(dht, 'put-64', 'put-durable-64'),
+    },
   },
 ];
 

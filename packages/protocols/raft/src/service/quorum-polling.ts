@@ -8,6 +8,9 @@ import { clientHost } from '@troupe/service-kit';
 import type { RaftRequest } from '../index.ts';
 import type { RaftMember } from './member.ts';
 
+/** A larger proposal holds many commands, and the followers and the client then need the CPU core more. */
+const POLLED_BYTES_MAX = 1_024;
+
 export function withQuorumPolling(
   ctx: Context,
   { place }: RaftMember['Options'],
@@ -19,7 +22,8 @@ export function withQuorumPolling(
   return {
     ...inner,
     answer(request: RaftRequest | undefined) {
-      if (request?.kind === 'propose' && state.leadership?.peers.length) transport.expectQuorum?.();
+      const isSmall = request?.kind === 'propose' && (request.commands?.[0]?.bytes ?? 0) <= POLLED_BYTES_MAX;
+      if (isSmall && state.leadership?.peers.length) transport.expectQuorum?.();
       return inner.answer(request);
     },
   };
