@@ -12,6 +12,9 @@ const GOLDEN = (Math.sqrt(5) - 1) / 2;
 
 export class ObjectNumbers {
   private readonly parts: Map<object, number>[] = Array.from({ length: PARTS }, () => new Map());
+  /** The object of the last call and its Map, because a `set` usually follows the `get` of the same object. */
+  private last: object | undefined = undefined;
+  private lastPart = this.parts[0] as Map<object, number>;
 
   /** The size of the largest Map. */
   get largest(): number {
@@ -32,8 +35,11 @@ export class ObjectNumbers {
 
   /** Picks a Map so that the sizes form a geometric series from 1 to 2. The Maps then double one after another. */
   private partOf(value: object): Map<object, number> {
+    if (value === this.last) return this.lastPart;
     // The sum can round up to 2, hence the modulo.
-    return this.parts[Math.trunc(PARTS * Math.log2(1 + hashOf(value))) % PARTS] as Map<object, number>;
+    this.lastPart = this.parts[Math.trunc(PARTS * Math.log2(1 + hashOf(value))) % PARTS] as Map<object, number>;
+    this.last = value;
+    return this.lastPart;
   }
 }
 
