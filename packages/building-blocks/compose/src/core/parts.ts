@@ -1,6 +1,6 @@
 /**
- * Runs the cores in `uses` inside a member. A call of a part is a round that only this member answers, so it has
- * the timeouts and the replay of any other call. The part's reply waits in `step.answers`, so no core is re-entered.
+ * Runs the cores in `uses` inside a member. A call to a part works like a quorum call that the member sends only to itself,
+ * so it has the same timeouts and replay. The part's reply waits in `step.answers`, so no core is re-entered.
  */
 import {
   type AnyShape,

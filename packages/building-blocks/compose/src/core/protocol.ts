@@ -54,11 +54,11 @@ type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, '
 
 const noState = (): object => ({});
 
-/** Recognizes the results of `protocol` by their `step`, which a core keeps when it is spread, unless it is wrapped. */
-const programs = new WeakMap<object, Program>();
+/** The key of the program on a core's `step`, which the core keeps when it is spread, unless it is wrapped. */
+const PROGRAM = Symbol('program');
 
 export const findProgram = (core: { readonly step?: object }): Program | undefined =>
-  programs.get(core?.step as object);
+  (core?.step as { readonly [PROGRAM]?: Program } | undefined)?.[PROGRAM];
 
 /**
  * Defines a protocol whose members each keep a durable state and call each other. It returns a core (a sans-I/O protocol
@@ -139,7 +139,7 @@ export function protocol<
       const states = others.map(({ data }) => data as State);
       return rebuiltStore(groupOf(options), rebuild(states, groupOf(options)), others);
     };
-  programs.set(core.step, program);
+  Object.defineProperty(core.step, PROGRAM, { value: program });
   return needsNoCopies({
     ...withStoredParts(core, parts),
     definition: { ...definition, uses, reads, writes },

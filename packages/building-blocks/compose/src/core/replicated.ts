@@ -33,9 +33,11 @@ export type Replicated<State, Handlers, Lower extends CoreShape = DurableTotalOr
   Lower
 >;
 
-const tables = new WeakMap<object, HostedTable>();
+/** The key of the table on its core. It is not enumerable, because a spread core may have other methods. */
+const TABLE = Symbol('table');
 
-export const findTable = (core: object): HostedTable | undefined => tables.get(core);
+export const findTable = (core: object): HostedTable | undefined =>
+  (core as { readonly [TABLE]?: HostedTable })?.[TABLE];
 
 export function tableOf(core: { readonly name: string }): HostedTable {
   const table = findTable(core);
@@ -76,6 +78,6 @@ export function replicated<
   const code = checksumOf(`${init}${Object.entries(on)}`);
   const table = { init, on, reads, code, hosts: new WeakMap() } as HostedTable;
   const core = stack(needsNoCopies(layerOf(name, table)), lower as Core<DurableTotalOrder<unknown>>);
-  tables.set(core, table);
+  Object.defineProperty(core, TABLE, { value: table });
   return Object.assign(core, { definition: { ...definition, reads } }) as never;
 }

@@ -22,8 +22,8 @@ export type HandlerShape<Other = { readonly kind: string }> = GroupShape & {
   Reply: HandlerReply | Other;
 };
 
-/** The results of `defineProtocol` and `defineReplicated`, for `benchmark`. A Byzantine service needs four members and keys. */
-export const composedServices: WeakMap<object, { readonly isByzantine: boolean }> = new WeakMap();
+/** A property of composed services, for `benchmark`. A Byzantine service needs four members and keys. */
+export const IS_BYZANTINE: unique symbol = Symbol('isByzantine');
 
 /**
  * Defines a service that runs a core from `protocol`, on threads or across processes, in memory or on disk. It is
@@ -64,6 +64,5 @@ export function defineProtocol<S extends HandlerShape, Details = undefined>(
     start: async (owner, options) => withAsk((await service.start(owner, options)) as never, send),
     attach: async (owner, options) => withAsk((await service.attach(owner, options)) as never, send),
   };
-  composedServices.set(composed, { isByzantine: false });
-  return composed;
+  return Object.defineProperty(composed, IS_BYZANTINE, { value: false });
 }

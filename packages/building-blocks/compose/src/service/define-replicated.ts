@@ -17,7 +17,7 @@ import { guarded, has } from '../core/handlers.ts';
 import type { HandlerReply } from '../core/outcome.ts';
 import { tableOf } from '../core/replicated.ts';
 import type { Asking, ProtocolService } from './ask.ts';
-import { composedServices, defineProtocol, type HandlerShape } from './define-protocol.ts';
+import { defineProtocol, type HandlerShape, IS_BYZANTINE } from './define-protocol.ts';
 import { machineOf } from './machine.ts';
 import { tableClient } from './table-client.ts';
 
@@ -104,6 +104,5 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
       return tableClient(clientHost(owner), table, handle);
     },
   };
-  composedServices.set(service, { isByzantine: replication === 'pbft' });
-  return service as never;
+  return Object.defineProperty(service, IS_BYZANTINE, { value: replication === 'pbft' }) as never;
 }

@@ -3,7 +3,7 @@ import { type Benchmark, defineBenchmark } from '@troupe/bench';
 import { generateKeys } from '@troupe/pbft/service';
 import { type ClientHost, type ClientOwner, clientHost } from '@troupe/service-kit';
 import { mustBe } from '../core/handlers.ts';
-import { composedServices } from '../service/define-protocol.ts';
+import { IS_BYZANTINE } from '../service/define-protocol.ts';
 import { handlersOf, type MeasuredCalls, type Workload } from './workload.ts';
 
 /** How long an eventually consistent protocol gets to converge, and how often it is checked. @units milliseconds */
@@ -31,10 +31,10 @@ export function benchmark(
 ): Benchmark {
   mustBe(typeof service?.start === 'function', 'the result of defineProtocol or defineReplicated', service);
   const [handler] = handlersOf(workload);
-  const isByzantine = composedServices.get(service)?.isByzantine;
+  const isByzantine = (service as { readonly [IS_BYZANTINE]?: boolean })[IS_BYZANTINE];
   return defineBenchmark<Subject>({
     operation: `a call of ${service.name}.${handler}`,
-    ...(composedServices.has(service) && { defaults: '0.4' }),
+    ...(isByzantine !== undefined && { defaults: '0.4' }),
     nodes: isByzantine ? 4 : 3,
     async setup({ system, nodes, storage }) {
       const keys = isByzantine && { keys: generateKeys({ nodes, clients: ['bench'] }) };
