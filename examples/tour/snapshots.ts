@@ -30,7 +30,7 @@ export const snapshots: Part = {
       rate: `${rate}/s of ${last.actors.length} accounts`,
       load: 'one snapshot at a time, while the accounts keep paying on 3 threads',
       fault: 'a thread was killed; a new system resumed from the last snapshot',
-      check: `${CHECKED} more each have exactly ${format(TOTAL.money)} coins, with up to ${format(inFlightMax)} in flight`,
+      check: `${CHECKED} snapshots each hold ${format(TOTAL.money)} coins, with up to ${format(inFlightMax)} in flight`,
     };
   },
 };
