@@ -77,6 +77,7 @@ export function plainFromBytes(bytes: Uint8Array): unknown {
   return value;
 }
 
+/** Serializes values into a growing buffer. */
 export class PlainWriter {
   private bytes = new Uint8Array(FIRST_BYTES);
   private view = new DataView(this.bytes.buffer);
@@ -290,6 +291,7 @@ function withCanonicalNaN(view: ArrayBufferView): ArrayBufferView {
   return view;
 }
 
+/** Reads the values that a `PlainWriter` wrote. */
 export class PlainReader {
   private readonly bytes: Uint8Array;
   private readonly view: DataView;
