@@ -10,8 +10,8 @@ export const LARGE_TABLE: Workload = {
   name: 'large-table',
   about: `Calls that each change one of ${TABLE_ROWS.toLocaleString('en')} rows of a replicated table on disk, ${IN_FLIGHT} in flight. Every sample of PBFT includes a checkpoint.`,
   results: [rate('large-table', 'calls/s'), cost('large-table-p99.9', 'ms'), cost('large-table-longest', 'ms')],
-  // PBFT takes a checkpoint after at most 4,096 batches.
-  count: 4_096 * IN_FLIGHT,
+  // PBFT takes a checkpoint after at most 4,096 batches. A sample is longer, so that calls have to wait for it.
+  count: 4_100 * IN_FLIGHT,
   fixed: true,
   samplesMax: 3,
   isSlow: true,
