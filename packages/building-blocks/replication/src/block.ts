@@ -104,7 +104,8 @@ export class BlockWriter {
   private asBytes(): ArrayBuffer {
     this.writeGathered();
     const { buffer, byteOffset } = this.bytes;
-    return (buffer as ArrayBuffer).slice(byteOffset, byteOffset + this.end);
+    // For a small block, this takes half the time of the buffer's `slice`.
+    return new Uint8Array(new Uint8Array(buffer, byteOffset, this.end)).buffer;
   }
 
   private writeGathered(): void {
