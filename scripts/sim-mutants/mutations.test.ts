@@ -5,6 +5,7 @@ import { ROOT } from '../workspace.ts';
 import { instrument } from './instrument.ts';
 import { locate, type Mutation, mutationsOf } from './mutations.ts';
 import { Switches } from './switches.ts';
+import { simulationsOf } from './targets.ts';
 
 const mutants = (source: string): string[] =>
   mutationsOf('a.ts', source).map((each) => {
@@ -87,4 +88,8 @@ const known: Mutation[] = JSON.parse(readFileSync(new URL('./known.json', import
 
 it.each(known)('the known mutation $id still applies', ({ file, old }) => {
   expect(readFileSync(join(ROOT, file), 'utf8')).toContain(old);
+});
+
+it.each(known)('the known mutation $id has a simulation to catch it', ({ file, searches }) => {
+  expect(searches ? Object.keys(searches) : simulationsOf(file)).not.toEqual([]);
 });
