@@ -3,7 +3,7 @@
  * timer for its head. An ask that is answered in time needs no timer of its own.
  */
 
-import { optionInvalid } from '../diagnostics/option.ts';
+import { mustBeTimeout } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Timer, Timers } from '../kernel/timers.ts';
 import type { PendingAsk } from './pending-ask.ts';
@@ -94,8 +94,7 @@ export class Deadlines {
   private list(timeout: Milliseconds): DeadlineList | undefined {
     let list = this.lists.get(timeout);
     if (list === undefined) {
-      if (typeof timeout !== 'number' || !(timeout >= 0))
-        throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+      mustBeTimeout('timeout', timeout);
       if (this.lists.size >= LISTS_MAX) return undefined;
       list = { timeout, first: undefined, timer: undefined };
       this.lists.set(timeout, list);

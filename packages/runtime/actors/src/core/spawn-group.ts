@@ -58,7 +58,6 @@ export async function spawnGroup<S extends GroupShape>(
   definition: CoreDefinition<S>,
   of: GroupOptions<S>,
 ): Promise<ReadonlyMap<NodeId, OwnedRef<CoreProtocol<S>>>> {
-  mustBeObject('the options of a group', of);
   mustHaveOnly('a group', of, Object.keys(GROUP));
   const { group, members, options, subscriber } = of;
   if (typeof group !== 'string' || group === '') throw optionInvalid('group', 'a non-empty string', group);

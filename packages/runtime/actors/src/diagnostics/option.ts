@@ -19,6 +19,16 @@ export function mustBeSignal(signal: unknown): void {
   if (signal !== undefined && !(signal instanceof AbortSignal)) throw optionInvalid('signal', 'an AbortSignal', signal);
 }
 
+/** @throws TROUPE_OPTION_INVALID unless `timeout` is 0 or more. */
+export function mustBeTimeout(name: string, timeout: unknown): void {
+  if (typeof timeout !== 'number' || !(timeout >= 0)) throw optionInvalid(name, '0 ms or more, or Infinity', timeout);
+}
+
+/** @throws TROUPE_OPTION_INVALID */
+export function mustBeOneOf(option: string, got: string, expected: readonly string[]): void {
+  if (!expected.includes(got)) throw optionInvalid(option, `one of ${expected.join(', ')}`, got);
+}
+
 /** Rejects unknown option names, so that a misspelled option is not silently ignored. @throws TROUPE_OPTION_INVALID */
 export function mustHaveOnly(what: string, options: object, known: readonly string[]): void {
   mustBeObject(`the options of ${what}`, options);

@@ -1,6 +1,6 @@
 /** Combines the registries of all nodes of a process, on the main node. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { mustBeTimeout, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { clause, plainError } from '../diagnostics/plain-error.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -44,8 +44,7 @@ export async function inspectSystem(
 ): Promise<Inspection> {
   const timeout = timeoutOf('system.health', options, ['stuckAfter']);
   const { stuckAfter = Math.max(STUCK_AFTER_DEFAULT, kernel.options.slowHandler) } = options;
-  if (typeof stuckAfter !== 'number' || !(stuckAfter >= 0))
-    throw optionInvalid('stuckAfter', '0 ms or more, or Infinity', stuckAfter);
+  mustBeTimeout('stuckAfter', stuckAfter);
   const nodes = phase() === 'running' ? await inspectNodes(kernel, timeout, stuckAfter, wantsMetrics) : new Map();
   const [state, reason] = PHASES[phase()];
   const parts: HealthPart[] = [{ type: 'system', name: 'system', node: kernel.name, state, reason }];
@@ -118,7 +117,6 @@ function serviceOn(kernel: Kernel, index: number, kind: string, name: string): R
 }
 
 function timeoutOf(caller: string, options: HealthOptions, others: readonly string[] = []): number {
-  mustBeObject(`the options of ${caller}`, options);
   mustHaveOnly(caller, options, ['timeout', ...others]);
   const { timeout = TIMEOUT_DEFAULT } = options;
   if (typeof timeout === 'number' && timeout >= 10 && timeout <= 60_000) return timeout;

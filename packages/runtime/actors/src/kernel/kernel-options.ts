@@ -2,7 +2,7 @@
 
 import type { DefaultsRelease } from '../defaults/behaviours.ts';
 import { checkDefaults } from '../defaults/defaults.ts';
-import { optionInvalid } from '../diagnostics/option.ts';
+import { mustBeTimeout } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 
 /** Options that apply to every node of a system. */
@@ -48,7 +48,7 @@ export function kernelOptions(given: Partial<KernelOptions> | undefined): Kernel
   for (const name of Object.keys(KERNEL_DEFAULTS) as (keyof KernelOptions)[]) {
     const value = given?.[name];
     if (value === undefined) continue;
-    if (typeof value !== 'number' || !(value >= 0)) throw optionInvalid(name, '0 ms or more, or Infinity', value);
+    mustBeTimeout(name, value);
     Object.assign(options, { [name]: value });
   }
   const defaults = given?.defaults;

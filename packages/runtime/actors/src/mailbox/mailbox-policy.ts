@@ -3,7 +3,7 @@
  * and replies bypass the mailbox, so a full mailbox does not delay them.
  */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { mustBeObject, mustBeOneOf, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 
 /**
  * What happens when a message is sent to a full mailbox.
@@ -62,7 +62,7 @@ export interface MailboxPolicy {
   readonly keys: readonly (((payload: never) => unknown) | undefined)[];
 }
 
-const RULES: ReadonlySet<string> = new Set(['block', 'drop-newest', 'drop-oldest', 'fail', 'coalesce']);
+const RULES: readonly OverflowRule[] = ['block', 'drop-newest', 'drop-oldest', 'fail', 'coalesce'];
 
 /** @throws TROUPE_OPTION_INVALID */
 export function mailboxPolicy(
@@ -76,7 +76,7 @@ export function mailboxPolicy(
   if (!Number.isInteger(capacity) || capacity < 1)
     throw optionInvalid('mailbox.capacity', 'a positive integer', capacity);
   const overflow = options.overflow ?? base?.overflow ?? MAILBOX_DEFAULTS.overflow;
-  checkRule('mailbox.overflow', overflow);
+  mustBeOneOf('mailbox.overflow', overflow, RULES);
   if (options.kinds !== undefined) mustBeObject('mailbox.kinds', options.kinds);
   const perKind: MailboxOptions['kinds'] = { ...base?.kinds, ...options.kinds };
   for (const kind of Object.keys(perKind)) {
@@ -90,7 +90,7 @@ export function mailboxPolicy(
     overflow: options.overflow,
     rules: kinds.map((kind) => {
       const rule = perKind[kind]?.overflow ?? (perKind[kind]?.key === undefined ? overflow : 'coalesce');
-      checkRule(`mailbox.kinds.${kind}.overflow`, rule);
+      mustBeOneOf(`mailbox.kinds.${kind}.overflow`, rule, RULES);
       const key: unknown = perKind[kind]?.key;
       if (key !== undefined && typeof key !== 'function')
         throw optionInvalid(`mailbox.kinds.${kind}.key`, 'a function of the payload', key);
@@ -99,8 +99,4 @@ export function mailboxPolicy(
     // If `spawn` specifies `coalesce` without a key, use the definition's key.
     keys: kinds.map((kind) => perKind[kind]?.key ?? base?.kinds?.[kind]?.key),
   };
-}
-
-function checkRule(option: string, rule: string): void {
-  if (!RULES.has(rule)) throw optionInvalid(option, `one of ${[...RULES].join(', ')}`, rule);
 }

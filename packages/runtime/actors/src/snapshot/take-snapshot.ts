@@ -2,7 +2,7 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
-import { mustBeObject, mustBeSignal, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { mustBeObject, mustBeSignal, mustBeTimeout, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Enlistment } from '../nodes/remote-nodes.ts';
@@ -201,8 +201,7 @@ function check({ nodes }: Kernel, options: SnapshotOptions): void {
     throw optionInvalid('cluster', 'true, false or a list of process names', cluster);
   if (cluster !== false && nodes.remote?.snapshots === undefined)
     throw optionInvalid('cluster', 'false, unless this process has snapshots: true in its cluster options', cluster);
-  if (timeout !== undefined && !(typeof timeout === 'number' && timeout >= 0))
-    throw optionInvalid('timeout', '0 ms or more, or Infinity', timeout);
+  if (timeout !== undefined) mustBeTimeout('timeout', timeout);
   mustBeSignal(signal);
   if (whenIdle !== undefined && typeof whenIdle !== 'boolean')
     throw optionInvalid('whenIdle', 'true or false', whenIdle);

@@ -1,7 +1,7 @@
 /** Supervision options and their defaults, modelled on OTP's `supervisor`. */
 
 import { preview } from '@troupe/protocol';
-import { mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { mustBeObject, mustBeOneOf, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import type { Milliseconds } from '../host/host.ts';
 
 /**
@@ -142,8 +142,8 @@ export function supervisionPolicy(options: SupervisionOptions = {}): Supervision
     autoShutdown = defaults.autoShutdown,
   } = options;
   const policy = { strategy, intensity, period, autoShutdown };
-  oneOf('supervision.strategy', policy.strategy, ['one-for-one', 'one-for-all', 'rest-for-one']);
-  oneOf('supervision.autoShutdown', policy.autoShutdown, ['never', 'any-significant', 'all-significant']);
+  mustBeOneOf('supervision.strategy', policy.strategy, ['one-for-one', 'one-for-all', 'rest-for-one']);
+  mustBeOneOf('supervision.autoShutdown', policy.autoShutdown, ['never', 'any-significant', 'all-significant']);
   if (!Number.isInteger(policy.intensity) || policy.intensity < 0)
     throw optionInvalid('supervision.intensity', 'a non-negative integer', policy.intensity);
   if (typeof policy.period !== 'number' || !(policy.period > 0))
@@ -164,7 +164,7 @@ export function childPolicy(options: ChildOptions | undefined): ChildPolicy {
     significant: significant ?? false,
     backoff: backoffPolicy(backoff),
   };
-  oneOf('restart', policy.restart, ['permanent', 'transient', 'temporary']);
+  mustBeOneOf('restart', policy.restart, ['permanent', 'transient', 'temporary']);
   if (
     typeof policy.shutdown === 'number'
       ? !(policy.shutdown >= 0)
@@ -193,8 +193,4 @@ export function backoffPolicy(
   if (!(areNumbers && min >= 0 && max >= min && factor >= 1 && jitter >= 0 && jitter <= 1))
     throw optionInvalid(name, 'numbers with 0 ≤ min ≤ max, factor ≥ 1 and jitter from 0 to 1', preview(backoff));
   return backoff;
-}
-
-function oneOf(option: string, got: string, expected: readonly string[]): void {
-  if (!expected.includes(got)) throw optionInvalid(option, `one of ${expected.join(', ')}`, got);
 }

@@ -5,6 +5,7 @@ import type { Kernel } from '../api/kernel.ts';
 import { type Cell, Flag } from '../cell/cell.ts';
 import { Compute } from '../compute/compute.ts';
 import type { ActorType } from '../definition/actor-type.ts';
+import { mustBeTimeout } from '../diagnostics/option.ts';
 import type { SystemPhase } from '../health/system-health.ts';
 import type { Counters } from '../kernel/stats.ts';
 import { type DrainReport, finishNodes, type StopOutcome } from '../lifecycle/drain-report.ts';
@@ -13,7 +14,7 @@ import { supervisionPolicy } from '../supervision/policy.ts';
 import { Supervisor } from '../supervision/supervisor.ts';
 import { DurableWork } from './durable-work.ts';
 import type { SystemHost } from './system-host.ts';
-import { mustBeTimeout, SYSTEM_DEFAULTS, type SystemOptions } from './system-options.ts';
+import { SYSTEM_DEFAULTS, type SystemOptions } from './system-options.ts';
 
 /** The default limits of a drain on SIGTERM, in milliseconds. They fit in a container's grace period of 10 s. */
 const EXIT_DRAIN = { waiting: 3_000, total: 6_000 } as const;
@@ -44,7 +45,6 @@ export class SystemLifecycle {
   private hasFailed = false;
   isClosing = false;
   private closing: Promise<StopOutcome> | undefined = undefined;
-  private endedWith: StopReason | undefined = undefined;
 
   constructor(system: Owner, host: SystemHost, options: SystemOptions) {
     const { kernel } = system;
@@ -59,7 +59,6 @@ export class SystemLifecycle {
     const ended = Promise.withResolvers<StopReason>();
     this.ended = ended.promise;
     this.root = kernel.root.start(Root as unknown as ActorType, (reason) => {
-      this.endedWith = reason;
       ended.resolve(reason);
       if (this.isClosing) return;
       this.hasFailed = isAbnormal(reason);
@@ -150,7 +149,7 @@ export class SystemLifecycle {
     for (const listener of kernel.events.of('beforeShutdown')) await listener.beforeShutdown('stopping');
     for (const listener of kernel.events.of('beforeStop')) await listener.beforeStop(kernel.index, this.drainTimeout);
     const nodes = kernel.nodes.othersUp();
-    if ((this.root.flags & Flag.Stopped) === 0 && this.endedWith === undefined) await kernel.lifecycle.stop(this.root);
+    if ((this.root.flags & Flag.Stopped) === 0 && !kernel.root.hasEnded) await kernel.lifecycle.stop(this.root);
     await kernel.lifecycle.stopRemoteChildren();
     const outcome = await finishNodes(kernel, nodes);
     await this.host.close();

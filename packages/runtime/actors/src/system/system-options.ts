@@ -1,4 +1,3 @@
-import { optionInvalid } from '../diagnostics/option.ts';
 import type { SupervisionOptions } from '../supervision/policy.ts';
 
 /** Options that every kind of system accepts. */
@@ -21,8 +20,3 @@ export interface SystemOptions {
 
 /** The default values of `SystemOptions`. */
 export const SYSTEM_DEFAULTS = { supervision: { intensity: 10 }, drainTimeout: 10_000 } as const;
-
-/** @throws TROUPE_OPTION_INVALID unless `timeout` is 0 or more. */
-export function mustBeTimeout(name: string, timeout: number): void {
-  if (typeof timeout !== 'number' || !(timeout >= 0)) throw optionInvalid(name, '0 ms or more, or Infinity', timeout);
-}

@@ -9,7 +9,7 @@ import { Compute } from '../compute/compute.ts';
 import type { Task, TaskArguments } from '../compute/task.ts';
 import { DeadLetterView } from '../dead-letters/dead-letter-view.ts';
 import type { AnyDefinition, Definition } from '../definition/definition-type.ts';
-import { mustBeFunction, mustBeObject, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
+import { mustBeFunction, mustBeObject, mustBeTimeout, mustHaveOnly, optionInvalid } from '../diagnostics/option.ts';
 import { actorError } from '../errors.ts';
 import type { Health, HealthOptions, RunningService } from '../health/health-report.ts';
 import { type Inspection, inspectSystem, listServices } from '../health/system-health.ts';
@@ -33,7 +33,7 @@ import type { ActorSnapshot, SystemSnapshot } from '../snapshot/system-snapshot.
 import { type SnapshotOptions, takeSnapshot } from '../snapshot/take-snapshot.ts';
 import type { SystemHost } from './system-host.ts';
 import { SystemLifecycle } from './system-lifecycle.ts';
-import { mustBeTimeout, type SystemOptions } from './system-options.ts';
+import type { SystemOptions } from './system-options.ts';
 
 /** The report of `system.drain()`. The intersection keeps the call assignable to `Promise<void>`, its released type. */
 export type DrainResult = DrainReport & void;
@@ -321,7 +321,6 @@ export class System implements AsyncDisposable {
    * @throws (rejects) TROUPE_NODE_UNKNOWN, TROUPE_OPTION_INVALID, TROUPE_STOPPED
    */
   async removeNode(name: string, options: RemoveNodeOptions = {}): Promise<void> {
-    mustBeObject('the options of removeNode', options);
     mustHaveOnly('removeNode', options, ['timeout']);
     const { timeout = this.life.drainTimeout } = options;
     mustBeTimeout('timeout', timeout);
