@@ -8,7 +8,7 @@ import type { PendingAsk } from '../ask/pending-ask.ts';
 import { type ActorTimer, TimerMessage } from '../cell/actor-timers.ts';
 import { Cell, Flag, HELD, KIND_MASK, type Origin } from '../cell/cell.ts';
 import type { CellExtras } from '../cell/cell-extras.ts';
-import { type ActorType, Signal } from '../definition/actor-type.ts';
+import { Signal } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Held } from '../mailbox/held.ts';
@@ -36,23 +36,11 @@ import type {
 /** The live form of a snapshot type, which has refs instead of addresses. */
 type Live<T> = { readonly [K in keyof T]: unknown };
 type Writable<T> = { -readonly [K in keyof T]: T[K] };
-type Lists =
-  | 'behaviours'
-  | 'signals'
-  | 'mailbox'
-  | 'stash'
-  | 'timers'
-  | 'links'
-  | 'monitors'
-  | 'offers'
-  | 'topics'
-  | 'watches'
-  | 'asks';
+/** The lists of a record are built by appending. */
+type Appendable<T> = { readonly [K in keyof T]: T[K] extends readonly unknown[] ? unknown[] : unknown };
 /** A compact `ActorSnapshot`. The definition is a number, and fields are omitted if they have their usual values. */
 export type ActorRecord = Pick<Live<ActorSnapshot>, 'id' | 'definition' | 'parent' | 'argument' | 'state'> &
-  Partial<Omit<Live<ActorSnapshot>, Lists> & { readonly [K in Lists]: unknown[] }> & {
-    readonly details?: ActorDetails;
-  };
+  Partial<Appendable<ActorSnapshot>> & { readonly details?: ActorDetails };
 /** By timer name: the positions of its messages in the mailbox. */
 type Queued = Map<string, number[]>;
 export type FlightRecord = Live<MessageInFlight> & { readonly channel: number };
@@ -131,7 +119,7 @@ export function recordOf(
     const serving = ctx?.suspended;
     record.suspended = suspended;
     if (serving !== undefined)
-      record.serving = messageOf(kernel, type, serving.kind, serving.payload, ctx?.askRequest ?? ctx?.origin, numbers);
+      record.serving = messageOf(cell, serving.kind, serving.payload, ctx?.askRequest ?? ctx?.origin, numbers);
     record.asks = kernel.probes.openAsks(cell).map((ask) => askOf(kernel, ask, numbers));
   }
   return record;
@@ -150,7 +138,7 @@ function addWaiting(record: Writable<ActorRecord>, cell: Cell, most: number, num
       queued.set(origin.name, positions);
     }
     if (isPassedOver(origin)) continue;
-    const message = messageOf(cell.kernel, cell.type, kind, payload, origin, numbers);
+    const message = messageOf(cell, kind, payload, origin, numbers);
     if (message === undefined) continue;
     if ('signal' in message) (record.signals ??= [] as unknown[]).push(message);
     else (record.mailbox ??= [] as unknown[]).push(message);
@@ -162,7 +150,7 @@ function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellExtras, nu
   const { kernel, type } = cell;
   const { behaviour, stash, links, ends } = more;
   if (behaviour !== undefined) record.behaviours = behaviour;
-  if (stash !== undefined) record.stash = stashed(kernel, type, stash, numbers);
+  if (stash !== undefined) record.stash = stashed(cell, stash, numbers);
   if (links !== undefined) record.links = [...links];
   if (ends === undefined) return;
   const offers = kernel.use(Receptionist).offersOf(cell);
@@ -174,8 +162,7 @@ function addMore(record: Writable<ActorRecord>, cell: Cell, more: CellExtras, nu
 }
 
 function messageOf(
-  kernel: Kernel,
-  type: ActorType,
+  { kernel, type }: Cell,
   marked: number,
   payload: unknown,
   origin: Origin,
@@ -196,33 +183,16 @@ function messageOf(
   return { kind: name, payload, sender, wants: 'an answer', ask: numbers.of(askRequest) };
 }
 
-/** Returns the record of a tell or an ask that is in flight to a local actor. */
-export function messageInFlight(
-  kernel: Kernel,
-  to: ActorRef,
-  kind: number,
-  payload: unknown,
-  sender: ActorRef | undefined,
-  wants: MessageSnapshot['wants'],
-  ask: number,
-  channel: number,
-): FlightRecord {
-  const name = to.interface.kinds[kind] ?? `kind ${kind} of ${kernel.name}`;
-  const message = { channel, type: 'message', to, kind: name, payload, sender, wants } as const;
-  return wants === 'an answer' ? { ...message, ask } : message;
-}
-
 const isAskRequest = (origin: Origin): origin is AskRequest =>
   typeof origin === 'object' && !(origin instanceof Cell) && 'settled' in origin;
 /** Whether to omit a queued message: a settled ask, or a timer's message, which the restored timer sends again. */
 const isPassedOver = (origin: Origin): boolean =>
   origin instanceof TimerMessage ? origin.isWaiting : isAskRequest(origin) && origin.settled;
 
-function stashed(kernel: Kernel, type: ActorType, stash: MessageQueue, numbers: AskNumbers): Live<MessageSnapshot>[] {
+function stashed(cell: Cell, stash: MessageQueue, numbers: AskNumbers): Live<MessageSnapshot>[] {
   const messages: Live<MessageSnapshot>[] = [];
   for (const { kind, payload, origin } of stash.all())
-    if (!isPassedOver(origin))
-      messages.push(messageOf(kernel, type, kind, payload, origin, numbers) as Live<MessageSnapshot>);
+    if (!isPassedOver(origin)) messages.push(messageOf(cell, kind, payload, origin, numbers) as Live<MessageSnapshot>);
   return messages;
 }
 

@@ -22,7 +22,7 @@ import { clusterSupports } from '../nodes/feature-level.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { type NodeOrder, nodeOrderOf } from './actor-details.ts';
-import { type FlightRecord, messageInFlight, recordOf, whySuspended } from './actor-record.ts';
+import { type FlightRecord, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';
 import { withoutPrivateKeys } from './core-record.ts';
@@ -86,14 +86,6 @@ interface Copy {
   readonly steps: Steps;
 }
 
-export interface RecordingEnds {
-  sendControl(recording: Recording, message: SnapshotMessage): void;
-  reject(recording: Recording, reason: AbortReason, of: string): void;
-  done(recording: Recording): void;
-  /** Called when the recording is over and no actor has its mark any more. */
-  unmarked(recording: Recording): void;
-}
-
 export class Recording {
   private readonly snapshots: Snapshots;
   readonly id: string;
@@ -103,7 +95,6 @@ export class Recording {
   isOver = false;
   private readonly kernel: Kernel;
   readonly marker: Marker;
-  private readonly ends: RecordingEnds;
   /** The suspended actors that were not copied at the instant. */
   private suspended: Cell[] = [];
   /** Iterates over the actors that may still be marked. Undefined when it is exhausted. */
@@ -120,21 +111,19 @@ export class Recording {
   private pieces = 0;
   private hasVersions = false;
 
-  constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools, ends: RecordingEnds) {
+  constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools) {
     this.kernel = kernel;
     this.snapshots = kernel.use(Snapshots);
     this.marker = marker;
     this.id = marker.id;
     this.bit = bit;
-    this.ends = ends;
     this.tools = tools;
     tools.refs.reset();
     tools.refs.isForOlderRelease = kernel.nodes.isRemote(marker.initiator) && !clusterSupports(kernel, '0.6');
     tools.out.begin((piece) => {
       const definitions = tools.refs.takeFresh();
       this.pieces++;
-      if (!this.isOver)
-        ends.sendControl(this, { op: 'snapshot-part', id: this.id, definitions, piece: sentPiece(piece) });
+      if (!this.isOver) this.send({ op: 'snapshot-part', id: this.id, definitions, piece: sentPiece(piece) });
     });
   }
 
@@ -147,8 +136,7 @@ export class Recording {
   begin(closed: ReadonlySet<number>): void {
     const { kernel, bit, marker } = this;
     const awaits = kernel.suspended.first;
-    if (marker.onlyIdle && awaits !== undefined)
-      return this.ends.reject(this, 'an actor is suspended', awaits.cell.toString());
+    if (marker.onlyIdle && awaits !== undefined) return this.abort('an actor is suspended', awaits.cell.toString());
     // Asks that were set aside get new correlation ids, which the records of their callers must have.
     for (const node of marker.nodes) kernel.host.transport.backlogOf?.(node)?.requeueAll();
     this.instant = kernel.timers.now();
@@ -173,7 +161,7 @@ export class Recording {
         this.snapshots.channel.send(node, marker);
         this.snapshots.channel.sendInOrder(node, marker);
       } catch (error) {
-        this.ends.reject(this, 'timed out', `${kernel.nodeName(node)} is not reading its messages: ${String(error)}`);
+        this.abort('timed out', `${kernel.nodeName(node)} is not reading its messages: ${String(error)}`);
       }
     }
     // Read the stamp after sending the markers, because other nodes merge their timestamps before taking their own
@@ -195,7 +183,7 @@ export class Recording {
     if (this.isOver) return;
     const { tools, kernel, bit } = this;
     if (this.marker.onlyIdle && whySuspended(cell) !== undefined)
-      return this.ends.reject(this, 'an actor is suspended', cell.toString());
+      return this.abort('an actor is suspended', cell.toString());
     if (this.resumptions?.running === cell && this.snapshots.inTime !== cell) return this.early(cell);
     try {
       const definition = tools.refs.numberOf(cell.type.interface);
@@ -275,16 +263,9 @@ export class Recording {
       const wants =
         type === FrameType.Tell ? 'nothing' : opens || to.cell?.type.streams[kind] ? 'a stream' : 'an answer';
       const by = isId(sender) ? refs.passing(from, sender) : undefined;
-      message = messageInFlight(
-        this.kernel,
-        to,
-        kind & ~ASK,
-        payload,
-        by,
-        wants,
-        asks.between(from, correlation),
-        channel,
-      );
+      const name = to.interface.kinds[kind & ~ASK] ?? `kind ${kind & ~ASK} of ${this.kernel.name}`;
+      message = { channel, type: 'message', to, kind: name, payload, sender: by, wants };
+      if (wants === 'an answer') message = { ...message, ask: asks.between(from, correlation) };
     } else if (type !== FrameType.Control) {
       if (ask === undefined) return;
       const { caller, target: asked, kindName } = ask;
@@ -333,7 +314,7 @@ export class Recording {
     const most = this.snapshots.isClosed ? Number.POSITIVE_INFINITY : SLICE_UNMARKED;
     for (let visited = 0; visited < most; visited++) {
       const cell = this.next();
-      if (cell === undefined) return this.ends.unmarked(this);
+      if (cell === undefined) return void this.snapshots.marking.delete(this);
       if ((cell.marks & bit) !== 0) this.snapshots.unmark(cell, bit);
     }
     kernel.host.turns.later(() => this.unmark());
@@ -349,7 +330,7 @@ export class Recording {
    * recording ends.
    */
   private early(cell: Cell): void {
-    if (!this.isOver) this.ends.reject(this, 'an actor went on before it was copied', cell.toString());
+    if (!this.isOver) this.abort('an actor went on before it was copied', cell.toString());
   }
 
   /**
@@ -398,7 +379,7 @@ export class Recording {
     // Sending the last piece may have aborted the snapshot.
     if (this.isOver) return;
     const { lifecycle, root } = this.kernel;
-    this.ends.sendControl(this, {
+    this.send({
       op: 'snapshot-done',
       id: this.id,
       pieces: this.pieces,
@@ -408,16 +389,24 @@ export class Recording {
       order: this.order,
       hasVersions: this.hasVersions,
     });
-    this.ends.done(this);
+    this.snapshots.end(this.id);
+  }
+
+  private send(message: SnapshotMessage): void {
+    this.snapshots.sendControl(this.marker.initiator, message);
+  }
+
+  private abort(reason: AbortReason, of: string): void {
+    this.snapshots.abandon(this.marker, reason, of);
   }
 
   private refused(what: string, error: unknown): void {
     const why = isTroupeError(error) ? error.message : String(error);
-    this.ends.reject(this, 'a value that can’t be copied', `${what}: ${why}`);
+    this.abort('a value that can’t be copied', `${what}: ${why}`);
   }
 
   private mustFit(): void {
     if (this.tools.out.written > this.marker.bytesMax)
-      this.ends.reject(this, 'more bytes than allowed', `${this.marker.bytesMax} on ${this.kernel.name}`);
+      this.abort('more bytes than allowed', `${this.marker.bytesMax} on ${this.kernel.name}`);
   }
 }

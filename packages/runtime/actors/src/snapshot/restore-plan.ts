@@ -4,6 +4,7 @@ import { SetsByKey } from '../collections/sets-by-key.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
 import type { OverflowRule } from '../mailbox/mailbox-policy.ts';
+import { type Address, MAIN_NODE } from '../nodes/wire.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import { mustRestart } from '../supervision/supervisor-core.ts';
 import { ActorAddress, actorText, keyOf } from './actor-address.ts';
@@ -31,7 +32,7 @@ export interface Head {
   readonly id: number;
   readonly key: string;
   readonly name: string | undefined;
-  readonly parent: readonly [node: number, id: number];
+  readonly parent: Address;
   readonly policy: ChildPolicy;
   readonly mailbox: SpawnedMailbox | undefined;
   /** The version of its state, or undefined if it has no state. */
@@ -61,7 +62,7 @@ export interface Body
    * The remote actors that monitor this one. They are restored first, so that they get the real reason if it stops
    * immediately.
    */
-  readonly watchers: readonly (readonly [node: number, id: number])[];
+  readonly watchers: readonly Address[];
   /** Its permanent stop was in flight and will be resent, so unlike other failed actors it is not restarted. */
   readonly hasStoppedPermanently: boolean;
   /** Its links to actors that are not restored. */
@@ -72,18 +73,13 @@ export interface Body
 }
 
 /** A remote child, as its supervisor's node needs it. */
-export interface ChildElsewhere {
+export interface ChildElsewhere extends Pick<Head, 'id' | 'key' | 'name' | 'policy' | 'mailbox'> {
   readonly record: 'child';
   readonly parent: number;
   /** It started after the local children with ids up to this one, and before the others. */
   readonly after: number;
   readonly node: number;
-  readonly id: number;
-  readonly key: string;
-  readonly name: string | undefined;
   readonly argument: unknown;
-  readonly policy: ChildPolicy;
-  readonly mailbox: SpawnedMailbox | undefined;
   readonly offer: string | undefined;
 }
 
@@ -145,7 +141,9 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
       overflow: detailsOf(actor).overflow,
       rules: new Map(kindsOf.get(actor.definition)?.map((kind, at) => [kind, actor.overflow?.rules[at]])),
     };
-  const watchers = new SetsByKey<string, readonly [node: number, id: number]>();
+  const parentOf = ({ parent }: ActorSnapshot): Address =>
+    parent === undefined ? [MAIN_NODE, rootId] : [indexOf(parent.node), parent.id];
+  const watchers = new SetsByKey<string, Address>();
   const monitors = actors.flatMap((actor) =>
     actor.monitors.map((target, at) => ({ actor, target, rank: detailsOf(actor).monitors?.[at] ?? UNRANKED })),
   );
@@ -188,7 +186,7 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
       lastId,
       stamp,
       own: [...new Set([...own, ...children].map(({ definition }) => definition))],
-      heads: own.map((actor) => headOf(actor, mailboxOf(actor), rootId, indexOf)),
+      heads: own.map((actor) => headOf(actor, mailboxOf(actor), parentOf(actor))),
       records: [
         ...(name === names.all[0] ? offersOf(actors, snapshot, detailsOf) : []),
         ...own.map((actor) =>
@@ -197,7 +195,9 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
         ...children
           .map((child) => ({ child, start: startOf(child) }))
           .sort(({ start: a }, { start: b }) => a[0] - b[0] || a[1] - b[1])
-          .map(({ child, start: [after] }) => childOf(child, mailboxOf(child), after, rootId, indexOf)),
+          .map(({ child, start: [after] }) =>
+            childOf(child, mailboxOf(child), parentOf(child), after, indexOf(child.node)),
+          ),
         ...resent,
       ],
     };
@@ -239,24 +239,9 @@ function offersOf(
   return offers.map(({ key, actor }) => ({ record: 'offer', key, actor }));
 }
 
-function headOf(
-  { id, definition: key, name, parent, policy, hasFailed, version = 1, suspended, behaviours }: ActorSnapshot,
-  mailbox: SpawnedMailbox | undefined,
-  rootId: number,
-  indexOf: (node: string) => number,
-): Head {
-  const above = parent === undefined ? ([0, rootId] as const) : ([indexOf(parent.node), parent.id] as const);
-  return {
-    id,
-    key,
-    name,
-    parent: above,
-    policy,
-    mailbox,
-    version: hasFailed ? undefined : version,
-    suspended,
-    behaviours,
-  };
+function headOf(actor: ActorSnapshot, mailbox: SpawnedMailbox | undefined, parent: Address): Head {
+  const { id, definition: key, name, policy, hasFailed, version = 1, suspended, behaviours } = actor;
+  return { id, key, name, parent, policy, mailbox, version: hasFailed ? undefined : version, suspended, behaviours };
 }
 
 function bodyOf(
@@ -299,27 +284,14 @@ function withFiredTimers({ mailbox, timers }: ActorSnapshot, details: ActorDetai
 }
 
 function childOf(
-  { node, id, definition: key, name, argument, policy, parent, offers }: ActorSnapshot,
+  { id, definition: key, name, argument, policy, offers }: ActorSnapshot,
   mailbox: SpawnedMailbox | undefined,
+  [, parent]: Address,
   after: number,
-  rootId: number,
-  indexOf: (node: string) => number,
+  node: number,
 ): ChildElsewhere {
   const [offer] = offers;
-  const above = parent?.id ?? rootId;
-  return {
-    record: 'child',
-    parent: above,
-    after,
-    node: indexOf(node),
-    id,
-    key,
-    name,
-    argument,
-    policy,
-    mailbox,
-    offer,
-  };
+  return { record: 'child', parent, after, node, id, key, name, argument, policy, mailbox, offer };
 }
 
 /** Returns the keys of the actors whose permanent stop was in flight, to or from their supervisor. */

@@ -23,6 +23,7 @@ import { FrameType, ID_MAX, MAIN_NODE } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
 import { RemoteParent } from '../supervision/remote-child.ts';
+import { actorText } from './actor-address.ts';
 import { signalOf } from './actor-record.ts';
 import {
   handlerLost,
@@ -204,7 +205,7 @@ export class Restoring {
     if (stuck.length === 0) return;
     const { name: node } = this.kernel;
     throw suspendedError(
-      stuck.map(({ id, key, name }) => `${node}/${name ?? `${key.slice(key.lastIndexOf('#') + 1)}#${id}`}`),
+      stuck.map(({ id, key, name }) => actorText({ node, id, definition: key, name })),
       stuck.map(({ why }) => why),
     );
   }

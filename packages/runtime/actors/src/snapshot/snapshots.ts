@@ -19,7 +19,7 @@ import type { Channel } from '../nodes/control.ts';
 import { DATA, FrameType, innerExtra, LANES, type Lane, laneOf, MAIN_NODE, Verdict } from '../nodes/wire.ts';
 import { qualifiedName } from './node-numbers.ts';
 import { Outbox } from './outbox.ts';
-import { Recording, type RecordingEnds, RecordingTools } from './recording.ts';
+import { Recording, RecordingTools } from './recording.ts';
 import { type AbortReason, channelOf, type Marker, type MessageOf, type SnapshotMessage } from './snapshot-control.ts';
 import { snapshotMessages } from './snapshot-messages.ts';
 import type { Taking } from './taking.ts';
@@ -45,8 +45,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
   private readonly taker: Arrivals;
   private readonly recordings = new Map<string, Recording>();
   private readonly due = new Map<string, Due>();
-  /** The recordings whose marks are still on some actors, including aborted ones. */
-  private readonly marking = new Set<Recording>();
+  /** @internal The recordings whose marks are still on some actors, including aborted ones. */
+  readonly marking = new Set<Recording>();
   private readonly ended = new Set<string>();
   private readonly outbox: Outbox;
   /** The channels that are being recorded or held. */
@@ -60,7 +60,6 @@ export class Snapshots implements SnapshotPort, KernelListener {
   private readonly tools: RecordingTools[] = [];
   /** Callbacks that resume held lanes after an instant. */
   private held: (() => void)[] = [];
-  private readonly ends: RecordingEnds;
   /**
    * For marked actors that have received messages since the instant: their mailbox depth at the instant. Absent means
    * 0.
@@ -72,12 +71,6 @@ export class Snapshots implements SnapshotPort, KernelListener {
     this.channel = kernel.control.register(snapshotMessages(this));
     this.taker = Object.getPrototypeOf(kernel.arrivals);
     this.outbox = new Outbox(kernel, this);
-    this.ends = {
-      sendControl: ({ marker }, message) => this.sendControl(marker.initiator, message),
-      reject: ({ marker }, reason, of) => this.object(marker, reason, of),
-      done: ({ id }) => this.end(id),
-      unmarked: (recording) => this.marking.delete(recording),
-    };
   }
 
   /** Returns the number for a snapshot that this node initiates. It never repeats, even after the node restarts. */
@@ -199,7 +192,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     for (const { marker } of [...this.recordings.values(), ...this.due.values()]) {
       if (marker.initiator === node) this.end(marker.id);
       // The initiator may still reach both ends of the lost connection.
-      else if (marker.isCluster && marker.nodes.includes(node)) this.object(marker, reason, nodes.nameOf(node));
+      else if (marker.isCluster && marker.nodes.includes(node)) this.abandon(marker, reason, nodes.nameOf(node));
     }
   }
 
@@ -216,7 +209,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     if (this.kernel.nodes.isRemote(node)) return;
     for (const taking of [...this.takings.values()]) taking.abort('a node came up', this.kernel.nodeName(node), node);
     for (const { marker } of [...this.recordings.values(), ...this.due.values()])
-      if (marker.isCluster) this.object(marker, 'a node came up', this.kernel.nodeName(node));
+      if (marker.isCluster) this.abandon(marker, 'a node came up', this.kernel.nodeName(node));
   }
 
   /** Aborts all snapshots when the system or this node stops, so that actors need not be copied before they stop. */
@@ -224,7 +217,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     this.isClosed = true;
     for (const taking of [...this.takings.values()]) taking.abort('the end of the system', '', this.kernel.index);
     for (const { marker } of [...this.recordings.values(), ...this.due.values()])
-      this.object(marker, 'the end of the system', '');
+      this.abandon(marker, 'the end of the system', '');
     for (const end of [...this.pauses]) end();
   }
 
@@ -288,7 +281,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     const { id, nodes } = marker;
     const refusal = this.refusal(nodes);
     if (refusal !== undefined) {
-      this.object(marker, ...refusal);
+      this.abandon(marker, ...refusal);
       return undefined;
     }
     const due: Due = { marker, closed: new Set() };
@@ -317,7 +310,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     while ((taken & bit) !== 0) bit <<= 1;
     const pooled = marker.isCluster ? undefined : this.tools.pop();
     const tools = pooled?.nodes.count === this.kernel.nodes.count ? pooled : new RecordingTools(this.kernel, marker);
-    const recording = new Recording(this.kernel, marker, bit, tools, this.ends);
+    const recording = new Recording(this.kernel, marker, bit, tools);
     this.recordings.set(marker.id, recording);
     this.marking.add(recording);
     this.due.delete(marker.id);
@@ -392,7 +385,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     return verdict;
   };
 
-  private sendControl(initiator: number, message: SnapshotMessage): void {
+  /** @internal Sends a message to a snapshot's initiator, which may be this node. */
+  sendControl(initiator: number, message: SnapshotMessage): void {
     const { index } = this.kernel;
     if (initiator !== index) this.outbox.sendControl(initiator, message);
     else if (message.op === 'snapshot-part') this.onPart(index, message);
@@ -400,8 +394,8 @@ export class Snapshots implements SnapshotPort, KernelListener {
     else if (message.op === 'snapshot-refused') this.onRefused(index, message);
   }
 
-  /** Abandons a snapshot and reports the reason to its initiator. */
-  private object({ id, initiator }: Marker, reason: AbortReason, of: string): void {
+  /** @internal Abandons a snapshot and reports the reason to its initiator. */
+  abandon({ id, initiator }: Marker, reason: AbortReason, of: string): void {
     this.end(id);
     this.outbox.forget(id);
     this.sendControl(initiator, { op: 'snapshot-refused', id, why: reason, of: of.slice(0, 1_000) });

@@ -10,8 +10,7 @@ import type { NodeOrder } from './actor-details.ts';
 import { clusterNames } from './node-numbers.ts';
 import { type Piece, receivedPiece } from './record-writer.ts';
 import { snapshotOf } from './recorded-snapshot.ts';
-import type { Marker, MessageOf } from './snapshot-control.ts';
-import { ABORTS, type AbortReason } from './snapshot-control.ts';
+import { ABORTS, type AbortReason, type Marker, type MessageOf } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
 import {
   type DefinitionSnapshot,
@@ -33,18 +32,13 @@ interface Part {
   root?: number;
 }
 
-interface TakingEnds {
-  readonly resolve: (snapshot: SystemSnapshot) => void;
-  readonly reject: (error: Error) => void;
-}
-
 export class Taking {
   readonly id: string;
   private readonly kernel: Kernel;
   private readonly maxBytes: number;
   /** Undefined unless this is a cluster snapshot. */
   private readonly clusterNames: readonly string[] | undefined;
-  private readonly ends: TakingEnds;
+  private readonly ends: PromiseWithResolvers<SystemSnapshot>;
   private readonly takenAt: number;
   private readonly parts = new Map<number, Part>();
   /** The id of the root actor, as reported by the main node. */
@@ -53,7 +47,7 @@ export class Taking {
   private hasVersions = false;
   private isOver = false;
 
-  constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: TakingEnds) {
+  constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: PromiseWithResolvers<SystemSnapshot>) {
     this.kernel = kernel;
     this.id = id;
     this.maxBytes = bytesMax;
