@@ -5,7 +5,6 @@
 
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
-import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
 import { stash, unstashAll } from '../mailbox/stash.ts';
@@ -20,6 +19,7 @@ import { loadStorage } from './load-storage.ts';
 import { LINK_WAITING_MAX } from './peer-links.ts';
 import { memberName } from './peer-table.ts';
 import { isTooDeep, REQUEST_DEPTH_MAX } from './request-depth.ts';
+import { giveUp, turnAway } from './request-queue.ts';
 import { monitorStore, type StoreCondition } from './store-health.ts';
 
 /**
@@ -124,10 +124,11 @@ export class CoreMember<S extends GroupShape> {
     const { process: running, refusal } = this;
     if (refusal !== undefined) {
       if (this.ctx.askRequest !== undefined) throw asRefusal(refusal);
-      if (!this.keepsMessages) return this.giveUp('request', request, 'stopped');
+      if (!this.keepsMessages) return giveUp(this.ctx, 'request', request, 'stopped');
     }
     if (isTooDeep(request))
-      return this.turnAway(
+      return turnAway(
+        this.ctx,
         'request',
         request,
         `The request is nested more than ${REQUEST_DEPTH_MAX} levels deep. Flatten it, for example into an array of nodes.`,
@@ -155,7 +156,7 @@ export class CoreMember<S extends GroupShape> {
     const mayComeBack = reason.kind === 'killed' && isTroupeError(reason.error, 'TROUPE_NODE_DOWN');
     if (mayComeBack && this.own.subscribers.has(subscriber)) void this.monitorAgain(subscriber);
     else this.own.subscribers.delete(subscriber);
-    this.process?.gone(ref);
+    this.process?.peers.forget(ref);
   }
 
   /**
@@ -243,22 +244,12 @@ export class CoreMember<S extends GroupShape> {
   private defer(kind: 'message' | 'request', payload: unknown): void {
     const { cell } = this.ctx;
     if ((cell.more?.stash?.size ?? 0) < EARLY_MESSAGES_MAX) return stash(cell, EARLY_MESSAGES_MAX);
-    this.turnAway(
+    turnAway(
+      this.ctx,
       kind,
       payload,
       `The group is not complete yet, and ${EARLY_MESSAGES_MAX} messages are already waiting. Try again later.`,
     );
-  }
-
-  /** Rejects a message that exceeds a limit. A tell becomes a dead letter. @throws TROUPE_REFUSED to an ask */
-  private turnAway(kind: 'message' | 'request', payload: unknown, why: string): void {
-    if (this.ctx.askRequest !== undefined) throw new Refusal(why);
-    this.giveUp(kind, payload, 'overflow');
-  }
-
-  private giveUp(kind: 'message' | 'request', payload: unknown, reason: DeadLetterReason): void {
-    const { cell } = this.ctx;
-    cell.kernel.deadLetters.add(cell.ref as ActorRef, cell.type.interface.kinds.indexOf(kind), payload, reason);
   }
 }
 

@@ -21,6 +21,7 @@ import type { Milliseconds } from '../host/host.ts';
 import type { Timer } from '../kernel/timers.ts';
 import type { ActorRef, Ref } from '../send/ref.ts';
 import type { Committed, CoreSubscriber, ProcessRecord } from '../snapshot/core-record.ts';
+import { ClusterPeers } from './cluster-peers.ts';
 import type { Companion } from './companion.ts';
 import type { Surviving } from './core-member.ts';
 import { CoreProblems } from './core-problems.ts';
@@ -30,7 +31,8 @@ import { type DeferredReply, deferReply, replyOrFail } from './deferred-reply.ts
 import type { CoreSettings, CoreStart, CoreStatus } from './define-core.ts';
 import { GroupCommit } from './group-commit.ts';
 import { MachineWork } from './machine-work.ts';
-import { type LinkEvents, PeerLinks } from './peer-links.ts';
+import { PeerLinks } from './peer-links.ts';
+import { type Peers, PeerTable } from './peer-table.ts';
 import { RequestQueue } from './request-queue.ts';
 import type { FailedWrite } from './store-health.ts';
 
@@ -63,6 +65,7 @@ export class CoreProcess<S extends CoreShape> {
   /** What the core or its machine threw. It becomes the cause of the asks that are lost. */
   failure: unknown = undefined;
   private readonly lostStorage: (failure: unknown) => void;
+  readonly peers: Peers;
   readonly links: PeerLinks;
   private readonly commit: GroupCommit<S['Record']>;
   private readonly work: MachineWork<Committed<S>>;
@@ -107,12 +110,16 @@ export class CoreProcess<S extends CoreShape> {
         ? machine?.create(start.options)
         : machine?.restore?.(record.machine as never, start.options);
     this.waiting = new RequestQueue(ctx, record?.requests);
-    const events: LinkEvents = {
+    // Peers are monitored only if this is set.
+    const ended = settings.startsAlone ? (member: NodeId) => this.ended(member) : undefined;
+    this.peers =
+      start.peersKey === undefined
+        ? new PeerTable(ctx, start.group, this.self, ended, record?.peers)
+        : new ClusterPeers(ctx, start.group, this.self, start.peersKey, ended, start.heldPeers);
+    this.links = new PeerLinks(ctx, this.self, this.peers, {
       hasRoomAgain: () => this.later(ADMIT),
       lookedFor: (member) => this.later({ what: 'release', member }),
-      ended: settings.startsAlone ? (member) => this.ended(member) : undefined,
-    };
-    this.links = new PeerLinks(ctx, start.group, this.self, events, record?.peers, start.peersKey, start.heldPeers);
+    });
     const atClose = (work: () => void): void => ctx.cell.kernel.dispatcher.close.add(ctx.cell, work);
     this.commit = new GroupCommit(
       atClose,
@@ -138,7 +145,7 @@ export class CoreProcess<S extends CoreShape> {
   begin(nodes: readonly NodeId[], restarted: boolean): void {
     this.isRestarted = restarted;
     const start = (): void => this.later(START);
-    this.links.findAll(nodes, this.settings.startsAlone ? () => {} : start);
+    this.peers.findAll(nodes, this.settings.startsAlone ? () => {} : start);
     if (this.settings.startsAlone) start();
   }
 
@@ -155,7 +162,7 @@ export class CoreProcess<S extends CoreShape> {
       commands: this.work.behind,
       requests: this.waiting.requests,
       nextRequest: this.own.nextRequest,
-      peers: this.links.found,
+      peers: this.peers.refs,
     };
   }
 
@@ -166,7 +173,7 @@ export class CoreProcess<S extends CoreShape> {
     this.isRestarted = isRestarted;
     for (const [ticket, left] of timers) this.startTimer(ticket, left);
     this.work.resumeFrom(commands);
-    this.links.findAll(nodes, () => {});
+    this.peers.findAll(nodes, () => {});
     if (this.waiting.size > 0) this.later(ADMIT);
   }
 
@@ -205,11 +212,6 @@ export class CoreProcess<S extends CoreShape> {
     this.isReady = true;
     this.driver.start(this.now(), this.isRestarted);
     this.ctx.unstashAll();
-  }
-
-  /** Called when a monitored actor has stopped permanently. */
-  gone(ref: Ref<unknown>): void {
-    this.links.forget(ref);
   }
 
   /**

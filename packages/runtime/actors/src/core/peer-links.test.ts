@@ -1,6 +1,7 @@
 import { nodeId } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { LINK_HELD_MAX, LINK_WAITING_MAX, PeerLinks } from './peer-links.ts';
+import { PeerTable } from './peer-table.ts';
 
 const [self, peer, newcomer, stranger] = [nodeId('a'), nodeId('b'), nodeId('c'), nodeId('stranger')];
 const settle = () => new Promise((resolve) => setImmediate(resolve));
@@ -31,12 +32,12 @@ async function start() {
   };
   let resumed = 0;
   const lookedFor: unknown[] = [];
-  const links = new PeerLinks(ctx as never, 'g', self, {
+  const peers = new PeerTable(ctx as never, 'g', self);
+  const links = new PeerLinks(ctx as never, self, peers, {
     hasRoomAgain: () => resumed++,
     lookedFor: (member) => lookedFor.push(member),
-    ended: undefined,
   });
-  await new Promise<void>((found) => links.findAll([self, peer], found));
+  await new Promise<void>((found) => peers.findAll([self, peer], found));
   return { links, lane, lookedFor, resumed: () => resumed };
 }
 
@@ -80,12 +81,8 @@ describe('the links of a member', () => {
     };
     const ctx = { self: {}, cell: { kernel }, monitor: (ref: unknown) => watched.push(ref) };
     const ended: unknown[] = [];
-    const links = new PeerLinks(ctx as never, 'g', self, {
-      hasRoomAgain: () => {},
-      lookedFor: () => {},
-      ended: (member) => ended.push(member),
-    });
-    links.findAll([self, peer], () => {});
+    const peers = new PeerTable(ctx as never, 'g', self, (member) => ended.push(member));
+    peers.findAll([self, peer], () => {});
     life.ofAway++;
     await settle();
     expect({ ended, watched }).toEqual({ ended: [peer], watched: [] });

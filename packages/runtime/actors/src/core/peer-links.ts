@@ -13,8 +13,7 @@ import type { NodeId } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import { FrameType } from '../nodes/wire.ts';
 import type { ActorRef, Ref } from '../send/ref.ts';
-import { ClusterPeers, type HeldPeers } from './cluster-peers.ts';
-import { type Peers, PeerTable } from './peer-table.ts';
+import type { Peers } from './peer-table.ts';
 
 /** The most messages that a member may send to one node while the lane is full. */
 export const LINK_WAITING_MAX = 65_536;
@@ -26,8 +25,6 @@ export interface LinkEvents {
   hasRoomAgain(): void;
   /** The lookup of this peer has finished, so the member should call `release`. */
   lookedFor(member: NodeId): void;
-  /** Called when a peer has stopped. Peers are monitored only if this is set. */
-  readonly ended: ((member: NodeId) => void) | undefined;
 }
 
 /** The protocol between members. Only the core knows the type of `message`. */
@@ -51,45 +48,16 @@ export class PeerLinks {
   /** By peer: the messages buffered during its first lookup. */
   private readonly held = new Map<NodeId, unknown[]>();
 
-  /**
-   * @param known peers that have already been found
-   * @param peersKey see `CoreStart`
-   */
-  constructor(
-    ctx: Context,
-    group: string,
-    self: NodeId,
-    events: LinkEvents,
-    known?: ReadonlyMap<NodeId, Ref<unknown>>,
-    peersKey?: string,
-    heldPeers?: HeldPeers,
-  ) {
+  constructor(ctx: Context, self: NodeId, table: Peers, events: LinkEvents) {
     this.ctx = ctx;
     this.self = self;
-    this.table =
-      peersKey === undefined
-        ? new PeerTable(ctx, group, self, events.ended, known)
-        : new ClusterPeers(ctx, group, self, peersKey, events.ended, heldPeers);
+    this.table = table;
     this.events = events;
   }
 
   /** Whether the lane to any peer is full. */
   get isFull(): boolean {
     return this.waiting.size > 0;
-  }
-
-  /** The peers that have been found. */
-  get found(): ReadonlyMap<NodeId, Ref<unknown>> {
-    return this.table.refs;
-  }
-
-  findAll(ids: readonly NodeId[], found: () => void): void {
-    this.table.findAll(ids, found);
-  }
-
-  /** Forgets a monitored peer that stopped permanently. Another actor may take its name. */
-  forget(ref: Ref<unknown>): void {
-    this.table.forget(ref);
   }
 
   isCut(peer: NodeId): boolean {

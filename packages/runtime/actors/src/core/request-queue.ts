@@ -5,8 +5,8 @@
 
 import type { Context } from '../api/context.ts';
 import { Queue } from '../collections/queue.ts';
+import type { DeadLetterReason } from '../dead-letters/dead-letter.ts';
 import { Refusal } from '../errors.ts';
-import type { ActorRef } from '../send/ref.ts';
 import { type DeferredReply, deferReply } from './deferred-reply.ts';
 
 /** The most queued requests per member. */
@@ -43,10 +43,11 @@ export class RequestQueue<Request> {
     if (this.size < WAITING_REQUESTS_MAX) {
       this.deferred++;
       this.waiting.push({ reply: deferReply(this.ctx), request });
-    } else if (this.ctx.askRequest === undefined) {
-      this.giveUp(request, 'overflow');
     } else {
-      throw new Refusal(
+      turnAway(
+        this.ctx,
+        'request',
+        request,
         `The links to other members are full, and ${WAITING_REQUESTS_MAX} requests are already waiting. Try again later.`,
       );
     }
@@ -65,14 +66,24 @@ export class RequestQueue<Request> {
   end(fail: (reply: DeferredReply) => void): void {
     while (this.waiting.size > 0) {
       const { reply, request } = this.waiting.shift();
-      if (reply === undefined) this.giveUp(request, 'stopped');
+      if (reply === undefined) giveUp(this.ctx, 'request', request, 'stopped');
       else fail(reply);
     }
   }
+}
 
-  private giveUp(request: Request, reason: 'overflow' | 'stopped'): void {
-    const { cell } = this.ctx;
-    const kind = cell.type.interface.kinds.indexOf('request');
-    cell.kernel.deadLetters.add(cell.ref as ActorRef, kind, request, reason);
-  }
+/** Rejects a message that exceeds a limit. A tell becomes a dead letter. @throws TROUPE_REFUSED to an ask */
+export function turnAway(ctx: Context, kind: 'message' | 'request', payload: unknown, why: string): void {
+  if (ctx.askRequest !== undefined) throw new Refusal(why);
+  giveUp(ctx, kind, payload, 'overflow');
+}
+
+/** Turns a message to this member into a dead letter. */
+export function giveUp(
+  { cell }: Context,
+  kind: 'message' | 'request',
+  payload: unknown,
+  reason: DeadLetterReason,
+): void {
+  cell.kernel.deadLetters.add(cell.ref, cell.type.interface.kinds.indexOf(kind), payload, reason);
 }
