@@ -5,7 +5,7 @@
 
 import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
-import { listening } from '../observers/subscription.ts';
+import { listening, notify } from '../observers/subscription.ts';
 import { type ActorRef, isRef, mustBeRef, type Ref } from '../send/ref.ts';
 import { type DeadLetter, REASONS, type SentLetter } from './dead-letter.ts';
 import { DeadLetterBox } from './dead-letter-box.ts';
@@ -94,17 +94,11 @@ export class DeadLetterList {
     this.telling = [letter];
     try {
       // The array may grow during this loop.
-      for (const next of this.telling) for (const listener of listening(this.listeners)) this.tellOne(listener, next);
+      for (const next of this.telling)
+        for (const listener of listening(this.listeners))
+          notify(this.kernel.host.log, 'a dead-letter listener threw', listener, next);
     } finally {
       this.telling = undefined;
-    }
-  }
-
-  private tellOne(listener: (letter: DeadLetter) => void, letter: DeadLetter): void {
-    try {
-      listener(letter);
-    } catch (error) {
-      this.kernel.host.log.error({ err: error }, 'a dead-letter listener threw');
     }
   }
 

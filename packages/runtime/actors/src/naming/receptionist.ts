@@ -11,6 +11,7 @@ import type { OfferPort } from '../kernel/ports.ts';
 import type { Channel } from '../nodes/control.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
+import { notify } from '../observers/subscription.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { type OfferMessage, type Offers, offerMessages } from './offer-messages.ts';
 
@@ -126,7 +127,8 @@ export class Receptionist implements OfferPort, KernelListener {
   watch(key: string, tell: Watcher, onSystemEnd?: () => void): () => void {
     const watch = this.watches.get(key) ?? this.open(key);
     // Wrap the function, so that the same one can be registered twice.
-    const watcher: Watcher = (refs) => this.tell(key, tell, refs);
+    // Its errors must not reach the actor that registered or stopped.
+    const watcher: Watcher = (refs) => notify(this.kernel.host.log, 'a watcher of offers threw', tell, refs, { key });
     watch.tell.set(watcher, onSystemEnd);
     if (watch.known !== undefined) watcher(watch.known.refs);
     return () => {
@@ -173,15 +175,6 @@ export class Receptionist implements OfferPort, KernelListener {
   close(): void {
     for (const { tell } of this.watches.values()) for (const ended of tell.values()) ended?.();
     this.watches.clear();
-  }
-
-  /** Calls a watcher. Its errors are logged, and must not reach the actor that registered or stopped. */
-  private tell(key: string, tell: Watcher, refs: readonly ActorRef[]): void {
-    try {
-      tell(refs);
-    } catch (error) {
-      this.kernel.host.log.error({ key, err: error }, 'a watcher of offers threw');
-    }
   }
 
   private open(key: string): Watch {

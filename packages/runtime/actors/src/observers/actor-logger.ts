@@ -2,6 +2,7 @@
 
 import { plainError } from '../diagnostics/plain-error.ts';
 import type { Logger, LogLevel } from '../host/host.ts';
+import { loggerOf } from './logger.ts';
 
 /** The structured fields of a log entry. */
 export type LogFields = Readonly<Record<string, unknown>>;
@@ -29,15 +30,8 @@ export function actorLogger(log: Logger, bindings: LogFields): ActorLogger {
       const [message, ...values] = hasFields ? rest : [first, ...rest];
       log[level](fields, message === undefined ? defaultMessage(fields) : format(message, values));
     };
-  return {
-    trace: at('trace'),
-    debug: at('debug'),
-    info: at('info'),
-    warn: at('warn'),
-    error: at('error'),
-    fatal: at('fatal'),
-    child: (more) => actorLogger(log, { ...bindings, ...more }),
-  };
+  const levels = loggerOf(at) as Record<LogLevel, LogFunction>;
+  return Object.assign(levels, { child: (more: LogFields) => actorLogger(log, { ...bindings, ...more }) });
 }
 
 function defaultMessage({ err, msg }: LogFields): string | undefined {

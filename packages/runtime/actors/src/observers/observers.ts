@@ -7,10 +7,11 @@ import { Stat } from '../kernel/stats.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
 import { type ActorLogger, actorLogger } from './actor-logger.ts';
 import type { KernelEvent } from './events.ts';
-import { listening } from './subscription.ts';
+import { listening, notify } from './subscription.ts';
 
 /** How long a warning about a slow handler suppresses similar ones. */
 const SLOW_QUIET: Milliseconds = 60_000;
+const LISTENER_THREW = 'an event listener threw';
 
 export class Observers {
   /** Whether events other than `started` and `stopped` go to the main node. A listener would have to receive those too. */
@@ -35,19 +36,10 @@ export class Observers {
   }
 
   tell(event: KernelEvent): void {
-    for (const observer of listening(this.observers)) {
-      this.notify(observer, event);
-    }
+    const { log } = this.kernel.host;
+    for (const observer of listening(this.observers)) notify(log, LISTENER_THREW, observer, event);
     if (this.reportsToMain && event.type !== 'started' && event.type !== 'stopped')
-      this.notify((each) => this.report(each), event);
-  }
-
-  private notify(observer: (event: KernelEvent) => void, event: KernelEvent): void {
-    try {
-      observer(event);
-    } catch (error) {
-      this.kernel.host.log.error({ err: error }, 'an event listener threw');
-    }
+      notify(log, LISTENER_THREW, (each) => this.report(each), event);
   }
 
   /** Forwards an event to the main node. */

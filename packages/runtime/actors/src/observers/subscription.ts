@@ -1,6 +1,7 @@
 /** Cancellable subscriptions. */
 
 import { mustBeObject, mustBeSignal, mustHaveOnly } from '../diagnostics/option.ts';
+import type { Logger } from '../host/host.ts';
 
 /** Cancels a subscription when it is called or disposed with `using`. Cancelling again has no effect. */
 export type Subscription = (() => void) & Disposable;
@@ -38,4 +39,13 @@ export function subscription(begin: () => () => void, options: SubscriptionOptio
  */
 export function* listening<T>(listeners: ReadonlySet<T>): Iterable<T> {
   for (const listener of [...listeners]) if (listeners.has(listener)) yield listener;
+}
+
+/** Calls a listener. Its error is logged with the text `failure`, so that it reaches neither the caller nor other listeners. */
+export function notify<T>(log: Logger, failure: string, listener: (value: T) => void, value: T, fields?: object): void {
+  try {
+    listener(value);
+  } catch (err) {
+    log.error({ ...fields, err }, failure);
+  }
 }
