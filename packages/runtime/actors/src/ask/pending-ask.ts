@@ -160,14 +160,7 @@ export class PendingAsk implements AskRequest {
 
   cancel(reason: unknown): void {
     if (this.settled) return;
-    this.abandon(
-      actorError(
-        'TROUPE_ASK_CANCELLED',
-        `The ask '${this.kindName}' to ${this.target} was cancelled by its signal.`,
-        { target: this.target.toString(), kind: this.kindName },
-        reason,
-      ),
-    );
+    this.abandon(this.cancellation('by its signal', reason));
   }
 
   /**
@@ -177,22 +170,24 @@ export class PendingAsk implements AskRequest {
   cancelNested(): void {
     const isDue = this.deadline !== 0 && this.deadline <= this.kernel.timers.now();
     if (this.settled || isDue) return;
-    const message = `The ask '${this.kindName}' to ${this.target} was cancelled because the ask that ${this.caller} was handling was cancelled.`;
-    this.abandon(
-      actorError('TROUPE_ASK_CANCELLED', message, {
-        target: this.target.toString(),
-        kind: this.kindName,
-        isInherited: true,
-      }),
-    );
+    const why = `because the ask that ${this.caller} was handling was cancelled`;
+    this.abandon(this.cancellation(why, undefined, { isInherited: true }));
   }
 
   /** Cancels this ask because the caller was told to stop. */
   cancelStopping(reason: Error): void {
     if (this.settled) return;
-    const message = `The ask '${this.kindName}' to ${this.target} was cancelled because the caller, ${this.caller}, is stopping.`;
-    this.abandon(
-      actorError('TROUPE_ASK_CANCELLED', message, { target: this.target.toString(), kind: this.kindName }, reason),
+    this.abandon(this.cancellation(`because the caller, ${this.caller}, is stopping`, reason));
+  }
+
+  private cancellation(why: string, cause: unknown, details?: { readonly isInherited: true }): TroupeError {
+    const { target, kindName } = this;
+    const message = `The ask '${kindName}' to ${target} was cancelled ${why}.`;
+    return actorError(
+      'TROUPE_ASK_CANCELLED',
+      message,
+      { target: target.toString(), kind: kindName, ...details },
+      cause,
     );
   }
 

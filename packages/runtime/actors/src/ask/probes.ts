@@ -14,8 +14,7 @@
  * is reported and the initiator's asks to the next actor fail.
  */
 
-import type { Cell } from '../cell/cell.ts';
-import { Flag } from '../cell/cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { SetsByKey } from '../collections/sets-by-key.ts';
 import { actorError } from '../errors.ts';

@@ -1,7 +1,6 @@
 /** Describes the status of an ask's target, for the timeout error. */
 
-import type { Cell } from '../cell/cell.ts';
-import { Flag, KIND_MASK } from '../cell/cell.ts';
+import { type Cell, Flag, KIND_MASK } from '../cell/cell.ts';
 import { clause } from '../diagnostics/plain-error.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';

@@ -15,7 +15,6 @@ export interface Definition<A extends readonly unknown[], S, P> {
   readonly [protocol]?: (state: S, argument: A, protocol: P) => P;
 }
 
-/** A definition with any argument, state and protocol. */
 /** An actor definition with any arguments, state and protocol. */
 // biome-ignore lint/suspicious/noExplicitAny: any definition at all
 export type AnyDefinition = Definition<any, any, any>;

@@ -343,7 +343,7 @@ export class Kernel {
     }
     if (this.index === MAIN_NODE && !this.nodes.isRemote(index))
       this.observers.tell({ type: 'node-down', node: this.nodeName(index), reason, lost, restarts: !isFinal, delay });
-    this.remoteChildren.onNodeDown(index, { kind: 'killed', error: this.control.nodeDown(index) });
+    this.remoteChildren.onNodeDown(index, this.nodes.endOf(index));
   }
 
   // --- supervision

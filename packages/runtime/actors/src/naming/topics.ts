@@ -6,8 +6,7 @@
  * becomes a dead letter.
  */
 
-import type { Cell } from '../cell/cell.ts';
-import { Flag } from '../cell/cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
 import { SetsByKey } from '../collections/sets-by-key.ts';
 import { optionInvalid } from '../diagnostics/option.ts';
 import type { Kernel } from '../kernel/kernel.ts';

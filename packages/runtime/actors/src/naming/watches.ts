@@ -22,12 +22,11 @@ const watches = new WeakMap<Context, Map<ActiveWatch, () => void>>();
 /** Starts a watch that lasts until it is cancelled or the incarnation ends. */
 export function watchOffers(ctx: Context, { key, kind }: Watching, options?: SubscriptionOptions): void {
   const { cell } = ctx;
-  const receptionist = cell.kernel.use(Receptionist);
-  const watching: ActiveWatch = { key, kind, rank: receptionist.watchesStarted++ };
+  const watching: ActiveWatch = { key, kind, rank: cell.kernel.use(Receptionist).watchesStarted++ };
   const own = watches.get(ctx) ?? new Map<ActiveWatch, () => void>();
   watches.set(ctx, own);
   const cancel = ctx.until(() => {
-    const end = tellNewest(cell, kind, (tell) => receptionist.watch(key, tell));
+    const end = tellNewest(cell, watching);
     own.set(watching, () => cancel());
     return () => {
       own.delete(watching);
@@ -50,11 +49,7 @@ export function watchesOf(ctx: Context): ActiveWatch[] | undefined {
  * Sends an actor each list of registered actors. If its mailbox is full and the rule is `block`, the newest list is
  * sent when there is capacity, so the actor is never left with a stale list.
  */
-function tellNewest(
-  cell: Cell,
-  kind: number,
-  watch: (tell: (refs: readonly ActorRef[]) => void) => () => void,
-): () => void {
+function tellNewest(cell: Cell, { key, kind }: Watching): () => void {
   const { kernel, mailbox } = cell;
   let isOver = false;
   let newest: readonly ActorRef[] | undefined;
@@ -70,7 +65,7 @@ function tellNewest(
     newest = undefined;
     kernel.tellUnattended(cell, kind, [...refs]);
   };
-  const end = watch(tell);
+  const end = kernel.use(Receptionist).watch(key, tell);
   return () => {
     isOver = true;
     end();

@@ -8,8 +8,7 @@
 
 import type { AskRequest } from '../ask/ask-request.ts';
 import { RemoteAskRequest } from '../ask/pending-ask.ts';
-import type { Cell } from '../cell/cell.ts';
-import { Flag } from '../cell/cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 import { Signal } from '../definition/actor-type.ts';
 import { actorError } from '../errors.ts';

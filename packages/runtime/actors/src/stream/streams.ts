@@ -11,11 +11,18 @@ import type { KernelListener } from '../kernel/extension.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { StreamPort } from '../kernel/ports.ts';
 import type { Channel } from '../nodes/control.ts';
+import { ITEM, isCount, TIE } from '../nodes/wire.ts';
 import type { ActorRef, StreamOptions } from '../send/ref.ts';
 import { Opening, streamAsked } from './opening.ts';
 import { StreamIterator, type StreamReader } from './reader.ts';
 import { type Producer, type StreamSink, StreamSource } from './source.ts';
-import { type StreamMessage, streamMessages } from './stream-messages.ts';
+
+/** The control messages between the producer and the reader of a stream. */
+type StreamMessage =
+  | { readonly op: 'stream-item'; readonly stream: number; readonly value: unknown }
+  | { readonly op: 'stream-end'; readonly stream: number; readonly error: unknown }
+  | { readonly op: 'stream-credit'; readonly stream: number; readonly credit: number }
+  | { readonly op: 'stream-cancel'; readonly stream: number };
 
 type StreamsKernel = Pick<Kernel, 'control' | 'copy' | 'host' | 'index'>;
 
@@ -32,7 +39,26 @@ export class Streams implements StreamPort, KernelListener {
 
   constructor(kernel: StreamsKernel) {
     this.kernel = kernel;
-    this.channel = kernel.control.register(streamMessages(this));
+    const fields = [['stream', isCount]] as const;
+    this.channel = kernel.control.register<StreamMessage>({
+      'stream-item': {
+        fields,
+        kind: ITEM,
+        throwsIfBusy: true,
+        handle: (from, { stream, value }) => this.reader(from, stream)?.arrived(value),
+        // End the stream, so that the reader does not skip an item.
+        replace: (to, { stream }, refused): StreamMessage => {
+          this.source(stream, to)?.cancel();
+          return { op: 'stream-end', stream, error: fromRoot(refused, 'value.value', 'item') };
+        },
+      },
+      'stream-end': { fields, kind: TIE, handle: (from, { stream, error }) => this.reader(from, stream)?.end(error) },
+      'stream-credit': {
+        fields: [...fields, ['credit', isCount]],
+        handle: (from, { stream, credit }) => this.source(stream, from)?.grant(credit),
+      },
+      'stream-cancel': { fields, kind: TIE, handle: (from, { stream }) => this.source(stream, from)?.cancel() },
+    });
   }
 
   read(ref: ActorRef, kind: number, payload: unknown, options?: StreamOptions): StreamIterator {

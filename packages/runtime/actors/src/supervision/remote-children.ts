@@ -163,7 +163,7 @@ export class RemoteChildren {
     else if (life !== kernel.nodes.life(node)) {
       this.lose(child);
       child.hasEnded = true;
-      kernel.supervisorOf(parent).onNodeEnd([child], { kind: 'killed', error: kernel.control.nodeDown(node) });
+      kernel.supervisorOf(parent).onNodeEnd([child], kernel.nodes.endOf(node));
     }
     return ref;
   }
@@ -266,7 +266,7 @@ export class RemoteChildren {
 
   onNodeDown(node: number, reason: StopReason): void {
     const pause = this.budget.onExit(node);
-    const byParent = new Map<Cell, RemoteChild[]>();
+    const ended: RemoteChild[] = [];
     for (const child of this.byNode.get(node)?.values() ?? []) {
       this.lose(child);
       if (pause > 0 && this.isMember(child)) child.pause(pause);
@@ -274,10 +274,9 @@ export class RemoteChildren {
       if (child.isDiscarded) child.discard(SHUTDOWN, () => {});
       if (child.hasEnded || child.isDiscarded) continue;
       child.hasEnded = true;
-      const siblings = byParent.get(child.parent);
-      if (siblings === undefined) byParent.set(child.parent, [child]);
-      else siblings.push(child);
+      ended.push(child);
     }
+    const byParent = Map.groupBy(ended, ({ parent }) => parent);
     for (const [parent, children] of byParent) this.kernel.supervisorOf(parent).onNodeEnd(children, reason);
   }
 

@@ -3,8 +3,7 @@
  * order. They may run on other nodes.
  */
 
-import type { Cell } from '../cell/cell.ts';
-import { Flag } from '../cell/cell.ts';
+import { type Cell, Flag } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';

@@ -109,7 +109,7 @@ export class Probe<P> {
     match?: Match<PayloadIn<P, K>>,
     options?: WaitOptions,
   ): Promise<Received<P, K>> {
-    await this.wait(options, () => this.unread.length > 0);
+    await this.wait(options);
     const next = this.unread.shift();
     if (next === undefined) throw this.unmet(`'${kind}'`, 'no message', this.whatMayCome());
     if (!fits(next, kind, match)) throw this.unmet(describe(kind, match), shown(next as never));
@@ -129,7 +129,7 @@ export class Probe<P> {
     const dropped: string[] = [];
     const since = this.world.clock.now();
     for (;;) {
-      await this.wait(options, () => this.unread.length > 0, since);
+      await this.wait(options, since);
       const next = this.unread.shift();
       if (next === undefined)
         throw this.unmet(describe(kind, match), dropped.join(', ') || 'no message', this.whatMayCome());
@@ -144,7 +144,7 @@ export class Probe<P> {
    * @throws (rejects) TROUPE_PROBE_UNMET
    */
   async expectNone(options?: WaitOptions): Promise<void> {
-    await this.wait(options, () => this.unread.length > 0);
+    await this.wait(options);
     const next = this.unread[0];
     if (next !== undefined) throw this.unmet('no message', shown(next as never));
   }
@@ -171,18 +171,14 @@ export class Probe<P> {
     });
   }
 
-  private async wait(
-    options: WaitOptions | undefined,
-    isThere: () => boolean,
-    since = this.world.clock.now(),
-  ): Promise<void> {
+  private async wait(options: WaitOptions | undefined, since = this.world.clock.now()): Promise<void> {
     if (options !== undefined) mustHaveOnly('an expectation', options, ['within']);
     const within = options?.within ?? 0;
     if (typeof within !== 'number' || !(within >= 0)) throw optionInvalid('within', '0 ms or more', within);
     const until = since + within;
     await this.world.settle();
-    while (!isThere() && (await this.world.step(until)));
-    if (!isThere()) await this.world.advance(Math.max(0, until - this.world.clock.now()));
+    while (this.unread.length === 0 && (await this.world.step(until)));
+    if (this.unread.length === 0) await this.world.advance(Math.max(0, until - this.world.clock.now()));
   }
 
   private unmet(expected: string, got: string, hint = ''): Error {

@@ -64,7 +64,7 @@ export class VirtualHost implements Host {
   readonly clock: Clock = { now: () => this.time, wall: () => EPOCH + this.time - START };
   readonly turns: Turns = {
     soon: (run) => queueMicrotask(this.turn(run)),
-    later: (run) => void this.round().then(this.turn(run)),
+    later: (run) => void this.loop.round().then(this.turn(run)),
   };
   readonly choose: Choose;
   readonly scope: AsyncScope;
@@ -112,7 +112,7 @@ export class VirtualHost implements Host {
     for (let rounds = 0; rounds < ROUNDS_MAX && this.messages - first < MESSAGES_MAX; rounds++) {
       const before = this.turnsTaken;
       // One round runs all pending microtasks, including those that they queue.
-      await this.round();
+      await this.loop.round();
       if (this.turnsTaken === before && this.turnsWaiting === 0) return;
     }
     throw actorError(
@@ -157,10 +157,6 @@ export class VirtualHost implements Host {
     while (await this.step(until));
     // A concurrent call may already have advanced the clock further.
     if (until !== Number.POSITIVE_INFINITY) this.time = Math.max(this.time, until);
-  }
-
-  private round(): Promise<void> {
-    return this.loop.round();
   }
 
   private turn(run: () => void): () => void {
