@@ -2,7 +2,7 @@
 
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { mustBeFunction } from '@troupe/actors/host';
-import type { AnyEntityDefinition, DataSource } from '@troupe/entity';
+import type { AnyEntityDefinition, DataSource, EntityId } from '@troupe/entity';
 import { decodeOn } from '@troupe/entity/extension';
 import {
   decodeRecord,
@@ -185,11 +185,6 @@ function undeliverable(
   return { level: 'error', message };
 }
 
-interface Id {
-  readonly type: string;
-  readonly key: string;
-}
-
 class Check {
   readonly counts: Counts = { entities: 0, outdated: 0, runs: 0, errors: 0, warnings: 0 };
   private readonly system: System;
@@ -209,7 +204,7 @@ class Check {
     this.workflows = workflows;
   }
 
-  entity(id: Id, bytes: Uint8Array, type: EntityType | undefined): Promise<Problem> {
+  entity(id: EntityId, bytes: Uint8Array, type: EntityType | undefined): Promise<Problem> {
     return this.guarded(id, async (items) => {
       const record = decodeRecord(id.type, bytes);
       const { expiresAt, inbox, outbox } = record.extras ?? {};
@@ -221,7 +216,7 @@ class Check {
     });
   }
 
-  run(id: Id, bytes: Uint8Array): Promise<Problem> {
+  run(id: EntityId, bytes: Uint8Array): Promise<Problem> {
     const { system, workflows } = this;
     return this.guarded(id, async (items) => {
       const record = decodeRecord(id.type, bytes);
@@ -237,7 +232,7 @@ class Check {
     });
   }
 
-  private async outbox(id: Id, record: ReturnType<typeof decodeRecord>): Promise<Problem> {
+  private async outbox(id: EntityId, record: ReturnType<typeof decodeRecord>): Promise<Problem> {
     for await (const [type, kind] of unsentMessages(this.reader, id, record)) {
       const problem = this.checkMessage(type, kind);
       if (problem !== undefined) return problem;
@@ -247,7 +242,7 @@ class Check {
 
   /** Turns an error into a problem, unless it is the store's: the check has then failed, and not the code. */
   private async guarded(
-    id: Id,
+    id: EntityId,
     check: (items: (prefix?: string) => ReturnType<StoreReader['items']>) => Promise<Problem>,
   ): Promise<Problem> {
     const { reader } = this;

@@ -78,6 +78,6 @@ export {
 } from './store/postgres-intake.ts';
 export { StagingLink } from './store/postgres-staging.ts';
 export { backUpReader } from './store/transfer/offline-backup.ts';
-export { type DataSource, openReader } from './store/transfer/open-reader.ts';
+export { openReader } from './store/transfer/open-reader.ts';
 export { shardOfRecord, stagedRows } from './store/transfer/rows.ts';
 export type { StoreReader } from './store/transfer/store-reader.ts';

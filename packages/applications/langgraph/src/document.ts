@@ -20,6 +20,14 @@ export interface Document<Header> {
   readonly values: readonly Serialized[];
 }
 
+/** The document's values are the metadata, the checkpoint without its channel values, and one for each channel. */
+export interface CheckpointHeader {
+  readonly threadId: string;
+  readonly namespace: string;
+  readonly parentId: string | undefined;
+  readonly channels: readonly string[];
+}
+
 /** The first chunk of a document, and the hashes of the others. */
 export interface Manifest {
   readonly start: Uint8Array;

@@ -2,7 +2,7 @@
 
 import type { RangeOptions } from '@troupe/entity';
 import { chunkKey, markerKey } from './checkpoints.ts';
-import type { Document, Manifest } from './document.ts';
+import type { CheckpointHeader, Document, Manifest } from './document.ts';
 import { checkpointPrefix, PREFIXES, type Thread, writesPrefix } from './thread.ts';
 
 /** The keys that one call deletes. It is even, so that a chunk and its marker go together. */
@@ -10,14 +10,10 @@ const BATCH_KEYS = 512;
 /** While another process keeps writing to the thread, its unused chunks are left for the next call. */
 const SWEEPS_MAX = 5;
 
-export interface Header {
-  readonly namespace: string;
-  readonly parentId: string | undefined;
-  readonly channels: readonly string[];
-}
-
 /** What a checkpoint reads from its ancestors: the channels that it has only as deltas, and its parent's writes. */
-export type NeedsOf = (document: Document<Header>) => Promise<{ deltas: readonly string[]; needsParent: boolean }>;
+export type NeedsOf = (
+  document: Document<CheckpointHeader>,
+) => Promise<{ deltas: readonly string[]; needsParent: boolean }>;
 
 export async function prune(thread: Thread, keep: number, needsOf: NeedsOf): Promise<void> {
   const listed = await list(thread, { prefix: PREFIXES.index, reverse: true }, (entry) => entry as [string, string]);
@@ -49,20 +45,20 @@ async function withAncestors(
   const kept = new Set(roots);
   let namespace: string | undefined;
   for (const root of roots) {
-    let document = await thread.load<Header>(root);
+    let document = await thread.load<CheckpointHeader>(root);
     if (document === undefined) continue;
     namespace = document.header.namespace;
     let { deltas, needsParent } = await needsOf(document);
     const visited = new Set<string>();
     while (document?.header.parentId !== undefined) {
-      const { channels, parentId }: Header = document.header;
+      const { channels, parentId }: CheckpointHeader = document.header;
       const key: string = checkpointPrefix(namespace) + parentId;
       deltas = deltas.filter((channel) => !channels.includes(channel));
       if ((deltas.length === 0 && !needsParent) || visited.has(key)) break;
       needsParent = false;
       visited.add(key);
       kept.add(key);
-      document = await thread.load<Header>(key);
+      document = await thread.load<CheckpointHeader>(key);
     }
   }
   return { kept, namespace };

@@ -19,7 +19,13 @@ import {
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { mustBeInteger } from '@troupe/service-kit';
 import { Connection } from './connection.ts';
-import { type Document, type Serialized, type SplitDocument, splitDocument } from './document.ts';
+import {
+  type CheckpointHeader,
+  type Document,
+  type Serialized,
+  type SplitDocument,
+  splitDocument,
+} from './document.ts';
 import { prune } from './pruning.ts';
 import { ID_LENGTH_MAX, Thread } from './thread.ts';
 import { WriteOrder } from './write-order.ts';
@@ -32,14 +38,6 @@ export interface TroupeSaverOptions {
 
 /** @internal LangChain's `RunnableConfig`. */
 type Config = CheckpointTuple['config'];
-
-/** The document's values are the metadata, the checkpoint without its channel values, and one for each channel. */
-interface CheckpointHeader {
-  readonly threadId: string;
-  readonly namespace: string;
-  readonly parentId: string | undefined;
-  readonly channels: readonly string[];
-}
 
 /** The document has one value for each write. */
 interface WritesHeader {

@@ -9,7 +9,8 @@ import { type Namespace, namespacesOf, partOf } from '../namespaces.ts';
 import type { Member } from '../routing/placement.ts';
 import type { Answer, Call, HostSettings, HostShards, Lease, Moving } from '../routing/protocol.ts';
 import { StagingLink } from '../store/postgres-staging.ts';
-import { type Coordinating, CoordinatorLink } from './coordinator-link.ts';
+import type { Coordinator } from './coordinator.ts';
+import { CoordinatorLink } from './coordinator-link.ts';
 import { withRelays } from './legacy/relay.ts';
 import { ShardHost } from './shard-host.ts';
 
@@ -130,7 +131,7 @@ export type PeerRef = Ref<PeerProtocol>;
 
 type Scope = { readonly namespace?: Namespace };
 
-const linkOf = ({ namespace = 'entity' }: Scope, ctx: Context): Coordinating =>
+const linkOf = ({ namespace = 'entity' }: Scope, ctx: Context): Coordinator =>
   partOf(ctx.cell.kernel, CoordinatorLink, namespace).started;
 
 /** One per process, on the main node. It is the parent of the hosts, so it stops after them. */

@@ -1,29 +1,17 @@
 /** Connects the coordinator, which is not part of any actor's state, to its actor and to the nodes of its process. */
 
-import type { Context } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import { threshold } from '@troupe/protocol/internal';
 import { type EntityRecord, pack, peekRecord } from '../data/record.ts';
 import { notStarted } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
 import { unpackChanges } from '../routing/packed-changes.ts';
-import type { Need } from '../routing/placement.ts';
-import type {
-  CoordinatorMessage,
-  Description,
-  HostRef,
-  KeysPage,
-  KeysQuery,
-  Lease,
-  NodeLoad,
-  RouteTable,
-  StuckHandler,
-} from '../routing/protocol.ts';
-import type { EntityChange, EntityId, OpenEntityStore } from '../store/entity-store.ts';
+import type { CoordinatorMessage, Description, KeysPage, KeysQuery } from '../routing/protocol.ts';
+import type { EntityId } from '../store/entity-store.ts';
 import { keysWithPrefix } from '../store/key-pages.ts';
 import { stagedRowsOf } from '../store/restored-staging.ts';
-import type { PeerProtocol } from './actors.ts';
-import { type Poller, serveStaging } from './staging-calls.ts';
+import type { Coordinator } from './coordinator.ts';
+import { serveStaging } from './staging-calls.ts';
 
 /** The reply to a load ends after about this many bytes, so that it fits in a message. */
 const LOAD_BYTES = threshold('entity.coordinator-link.loadBytes', 2 ** 22, [1, 64, 1_024]);
@@ -33,36 +21,11 @@ const KEYS_PAGE = threshold('entity.coordinator-link.keysPage', 128, [1, 2, 5]);
 const HEADER_BYTES = 160;
 const EMPTY_STATE = pack(new Uint8Array(0));
 
-export interface Coordinating extends PeerProtocol {
-  readonly store: OpenEntityStore;
-  readonly departure: { waitFor(work: Promise<unknown>, holders: () => Promise<readonly string[]>): void };
-  readonly poller: Poller | undefined;
-  /** Set while the other processes are known to use another store. */
-  readonly wrongStore: unknown;
-  /** Receives the context of the actor that is the parent of the hosts. */
-  adopt(ctx: Context): void;
-  routes(needed: readonly number[]): RouteTable;
-  /** Whether a process that is not stopping can host the entities of a type. It sends no message. */
-  hasHostFor(type: string): boolean;
-  knows(type: string): Promise<boolean>;
-  /** Checks the process of a host that is slow to answer. @returns whether it is gone */
-  suspect(host: HostRef): boolean;
-  /** Notes work that a node cannot do. Resolves with whether it moves to a host that can. */
-  onNeed(need: Need, retryIn: number | undefined): Promise<boolean>;
-  /** Returns undefined once the entities have stopped. */
-  describe(namespace: Namespace): Description | undefined;
-  nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>>;
-  save(changes: readonly EntityChange[]): Promise<readonly number[]>;
-  stuck(longerThan: number): Promise<readonly StuckHandler[]>;
-  onLost(leases: readonly Lease[], isFenced: boolean): void;
-  stop(): Promise<void>;
-}
-
 /** It outlives a coordinator that has stopped, so that `start` can be called again. */
 export class CoordinatorLink {
   /** Whether the entities are starting or running. */
   isUsed = false;
-  coordinator: Coordinating | undefined = undefined;
+  coordinator: Coordinator | undefined = undefined;
 
   private readonly namespace: Namespace;
 
@@ -72,8 +35,8 @@ export class CoordinatorLink {
     serveStaging(kernel, namespace, () => this.started);
     register<CoordinatorMessage>(kernel, namespace, {
       'entity-describe': { fields: [], handle: () => this.describe() },
-      'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.nodeLoads(timeout) },
-      'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.stuck(longerThan) },
+      'entity-status': { fields: [], handle: (_from, { timeout }) => this.started.local.load(timeout) },
+      'entity-stuck': { fields: [], handle: (_from, { longerThan }) => this.started.local.stuck(longerThan) },
       'entity-keys': { fields: [], handle: (_from, query) => this.keys(query) },
       'entity-states': { fields: [], handle: (_from, query) => this.states(query) },
       'entity-item': { fields: [], handle: async (_from, { id }) => (await this.started.store.loadItems?.([id]))?.[0] },
@@ -104,7 +67,7 @@ export class CoordinatorLink {
   }
 
   /** @throws TROUPE_ENTITY_NOT_STARTED */
-  get started(): Coordinating {
+  get started(): Coordinator {
     if (this.coordinator === undefined) throw notStarted(undefined, this.namespace);
     return this.coordinator;
   }

@@ -20,9 +20,7 @@ import type {
   HostShards,
   Lease,
   Moving,
-  NodeLoad,
   RouteTable,
-  StuckHandler,
   Terms,
 } from '../routing/protocol.ts';
 import type { EntityChange, OpenEntityStore } from '../store/entity-store.ts';
@@ -32,7 +30,6 @@ import { sleep, within } from '../waiting.ts';
 import type { PeerProtocol, PeerRef, PeerRequest, PeerStatus } from './actors.ts';
 import { Claims } from './claims.ts';
 import { Contention } from './contention.ts';
-import type { Coordinating } from './coordinator-link.ts';
 import { Departure } from './departure.ts';
 import { GRACE, Handovers, MOVES_MAX, type Wanted } from './handovers.ts';
 import { Lending } from './lending.ts';
@@ -53,7 +50,7 @@ const POLL_PERIOD = 10_000;
 const QUORUM_WAIT = 2_000;
 const LEAVE_WAIT = 10_000;
 
-export class Coordinator implements Coordinating, KernelListener {
+export class Coordinator implements PeerProtocol, KernelListener {
   readonly store: OpenEntityStore;
   readonly local: LocalShards;
   readonly contention: Contention;
@@ -131,10 +128,12 @@ export class Coordinator implements Coordinating, KernelListener {
     return new Placement(this.members.slice(this.isClient ? 1 : 0));
   }
 
+  /** Set while the other processes are known to use another store. */
   get wrongStore(): unknown {
     return isTroupeError(this.failure, 'TROUPE_STORAGE_OWNER') ? this.failure : undefined;
   }
 
+  /** Receives the context of the actor that is the parent of the hosts. */
   adopt(ctx: Context): void {
     this.parent.resolve(ctx);
   }
@@ -185,6 +184,7 @@ export class Coordinator implements Coordinating, KernelListener {
     this.onStopping();
   }
 
+  /** Returns undefined once the entities have stopped. */
   describe(namespace: Namespace): Description | undefined {
     if (this.closingStore !== undefined) return undefined;
     const { kind, name, definitions, acceptsAnyType } = this.settings;
@@ -194,14 +194,6 @@ export class Coordinator implements Coordinating, KernelListener {
       ...(kind === namespace ? { name } : { name: DEFAULT_NAMES[namespace], partOf: name }),
       definitions: definitions.filter((each) => namespaceOf(each.name) === namespace),
     };
-  }
-
-  nodeLoads(timeout: number | undefined): Promise<ReadonlyMap<string, NodeLoad | Error>> {
-    return this.local.load(timeout);
-  }
-
-  stuck(longerThan: number): Promise<readonly StuckHandler[]> {
-    return this.local.stuck(longerThan);
   }
 
   onStopping(): void {
@@ -267,7 +259,7 @@ export class Coordinator implements Coordinating, KernelListener {
     if (this.peers !== undefined) await within(this.kernel, timeout, this.peers.refreshAgain());
   }
 
-  /** Whether a host that is not leaving lists a type. */
+  /** Whether a host that is not leaving lists a type. It sends no message. */
   hasHostFor(type: string): boolean {
     const lists = ({ isLeaving, catalogue }: Member): boolean =>
       !isLeaving && catalogue.definitions.some(([name]) => name === type);
@@ -281,6 +273,7 @@ export class Coordinator implements Coordinating, KernelListener {
     return this.members.some(({ catalogue }) => typesOf(catalogue).includes(type));
   }
 
+  /** Notes work that a node cannot do. Resolves with whether it moves to a host that can. */
   async onNeed(need: Need, retryIn: number | undefined): Promise<boolean> {
     // The work may come from a host that has only just started.
     await this.peers?.refreshAgain();
@@ -295,6 +288,7 @@ export class Coordinator implements Coordinating, KernelListener {
     return true;
   }
 
+  /** Checks the process of a host that is slow to answer. @returns whether it is gone */
   suspect(host: HostRef): boolean {
     return this.peers?.suspect(host) ?? false;
   }

@@ -6,12 +6,12 @@ import { addCheck, type Lifetime, seriesOf, watchStoreSize, withinLimits } from 
 import type { Invoker } from '../activation/invoker.ts';
 import { nameOf } from '../errors.ts';
 import type { ServiceKind } from '../namespaces.ts';
-import { describeNeed, type Placement } from '../routing/catalogue.ts';
+import { describeNeed } from '../routing/catalogue.ts';
 import { ALL_SHARDS } from '../routing/placement.ts';
 import type { RouteTable } from '../routing/protocol.ts';
 import { type EntityStore, SHARDS } from '../store/entity-store.ts';
 import type { EntityStoreOption } from '../store/open-store.ts';
-import type { Contention } from './contention.ts';
+import type { Coordinator } from './coordinator.ts';
 
 /** Watches the writes of an open store, by replacing its `save` and `claim`, and adds its checks. */
 export function monitorStore(
@@ -62,16 +62,7 @@ export function monitorStore(
 }
 
 /** Reports contention, shards without an owner, and work without a host. Other processes can be the cause, so they only degrade this one. */
-export function monitorShards(
-  lifetime: Lifetime,
-  coordinator: {
-    readonly contention: Contention;
-    readonly placement: Placement;
-    routes(): RouteTable;
-    refreshRoutes(timeout: number): Promise<void>;
-  },
-  kind: ServiceKind,
-): void {
+export function monitorShards(lifetime: Lifetime, coordinator: Coordinator, kind: ServiceKind): void {
   const labels = { kind, name: lifetime.name };
   addCheck(lifetime, kind, async ({ timeout }): Promise<Findings> => {
     let routes = coordinator.routes();

@@ -5,7 +5,7 @@ import { stopped } from '../errors.ts';
 import { type Namespace, register } from '../namespaces.ts';
 import type { Intake } from '../store/postgres-intake.ts';
 import type { Staging } from '../store/postgres-staging.ts';
-import type { Coordinating } from './coordinator-link.ts';
+import type { Coordinator } from './coordinator.ts';
 
 export interface Poller {
   pollSoon(): void;
@@ -17,7 +17,7 @@ export interface Poller {
 
 export type StagingCalls = Pick<Intake, 'prepare' | 'view' | 'collect' | 'append'> &
   Pick<Staging, 'insert' | 'insertFirst'> &
-  Pick<Coordinating, 'hasHostFor'> &
+  Pick<Coordinator, 'hasHostFor'> &
   Poller;
 
 export type StagingMessage = {
@@ -26,7 +26,7 @@ export type StagingMessage = {
   readonly args: readonly unknown[];
 };
 
-export function serveStaging(kernel: BareKernel, namespace: Namespace, started: () => Coordinating): void {
+export function serveStaging(kernel: BareKernel, namespace: Namespace, started: () => Coordinator): void {
   const handle = (_from: number, { method, args }: StagingMessage): unknown => {
     const coordinator = started();
     const { store, poller, wrongStore } = coordinator;
