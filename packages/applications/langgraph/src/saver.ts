@@ -16,7 +16,7 @@ import {
   TASKS,
   WRITES_IDX_MAP,
 } from '@langchain/langgraph-checkpoint';
-import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { mustBeInteger } from '@troupe/service-kit';
 import { Connection } from './connection.ts';
 import {
@@ -74,7 +74,6 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
     // The value is not shown, because it may contain a password.
     if (typeof storage === 'string' && /^(?::memory:$|\w{2,}:\/\/)/.test(storage))
       throw optionInvalid('the storage of a TroupeSaver', 'a directory or a system', 'a connection string');
-    mustBeObject('the options of a TroupeSaver', options);
     mustHaveOnly('a TroupeSaver', options, ['serde']);
     super(options.serde);
     this.#connection = new Connection(storage);
@@ -156,7 +155,6 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
    * @throws (rejects) TROUPE_OPTION_INVALID
    */
   async prune(threadId: string, options: { readonly keep?: number } = {}): Promise<void> {
-    mustBeObject('the options of prune', options);
     mustHaveOnly('prune', options, ['keep']);
     const [thread, { keep = 1 }] = [this.#thread(threadId), options];
     mustBeInteger('keep', keep, 1);

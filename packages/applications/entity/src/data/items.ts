@@ -1,6 +1,7 @@
 /** `ctx.items`: one handler's view of its entity's collection. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustBeBoolean, mustBeInteger } from '@troupe/service-kit';
 import { ITEM_KEY_LENGTH_MAX, itemSize } from '../store/entity-store.ts';
 import type { Bounds, Collection, ItemChanges } from './collection.ts';
 import { decodeValue, encodeValue, type RefResolver, tooLarge } from './values.ts';
@@ -112,14 +113,12 @@ export class ItemsView implements EntityItems {
 
 /** Returns undefined if no key can match. */
 function boundsOf(options: RangeOptions): Bounds | undefined {
-  mustBeObject('the options of a range', options);
   mustHaveOnly('a range', options, ['from', 'after', 'before', 'prefix', 'reverse', 'limit']);
   const { from = '', after, before, prefix = '', reverse = false, limit = RANGE_ITEMS_MAX } = options;
   for (const [name, key] of Object.entries({ from, after, before, prefix }))
     if (key !== undefined) mustBeKey(name, key);
-  if (typeof reverse !== 'boolean') throw optionInvalid('reverse', 'true or false', reverse);
-  if (!Number.isInteger(limit) || limit < 1 || limit > RANGE_ITEMS_MAX)
-    throw optionInvalid('limit', `an integer from 1 to ${RANGE_ITEMS_MAX}`, limit);
+  mustBeBoolean('reverse', reverse);
+  mustBeInteger('limit', limit, 1, RANGE_ITEMS_MAX);
   const start = [from, prefix, after === undefined ? '' : `${after}\0`].sort()[2] as string;
   const end = [before ?? RESERVED, endOfPrefix(prefix)].sort()[0] as string;
   return start < end ? { start, end, reverse, limit } : undefined;

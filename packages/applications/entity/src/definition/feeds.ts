@@ -80,7 +80,6 @@ export const isFeed = (kind: string): boolean => kind === LOG_STREAM || kind.sta
  * ```
  */
 export function eventLog<E = unknown>(options: EventLogOptions = {}): EventLogSpec<E> {
-  mustBeObject('the options of an event log', options);
   mustHaveOnly('an event log', options, ['keep']);
   const { keep = 10_000 } = options;
   if (keep !== Infinity && !(Number.isSafeInteger(keep) && keep > 0))

@@ -1,6 +1,6 @@
 /** Reads the event log and the views of an entity. */
 
-import { actorError, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { actorError, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { EntityAddress } from '@troupe/actors/host';
 import type { RequestOptions } from '@troupe/service-kit';
 import { parseCursor } from '../data/cursor.ts';
@@ -59,7 +59,7 @@ export function followEvents<P, E>(
   ref: EntityRef<P, E>,
   options: FollowEventsOptions = {},
 ): AsyncIterableIterator<SavedEvent<E>> & AsyncDisposable {
-  mustBeOptions('followEvents', options, ['after', 'live', 'signal']);
+  mustHaveOnly('followEvents', options, ['after', 'live', 'signal']);
   const { target, open } = streamOf<LogQuery, LogPage>(ref, LOG_STREAM, 'an eventLog');
   const { live = true, signal } = options;
   let { after } = options;
@@ -78,7 +78,7 @@ export function followEvents<P, E>(
  * @throws (rejects) TROUPE_ASK_TIMEOUT, the signal's reason, or TROUPE_OPTION_INVALID if the definition has no `eventLog`
  */
 export async function eventCursor<P>(ref: EntityRef<P>, options: EventCursorOptions = {}): Promise<string> {
-  mustBeOptions('eventCursor', options, ['back', 'timeout', 'signal']);
+  mustHaveOnly('eventCursor', options, ['back', 'timeout', 'signal']);
   const { target, open } = streamOf<LogQuery, LogPage>(ref, LOG_STREAM, 'an eventLog');
   const { back = 0, ...limits } = options;
   if (back !== Infinity && !(Number.isSafeInteger(back) && back >= 0))
@@ -109,7 +109,7 @@ export function followView<P, V, Name extends keyof V & string>(
   name: Name,
   options: FollowViewOptions<ViewInput<V[Name]>> = {},
 ): AsyncIterableIterator<ViewValue<V[Name]>> & AsyncDisposable {
-  mustBeOptions('followView', options, ['input', 'signal']);
+  mustHaveOnly('followView', options, ['input', 'signal']);
   const { target, open } = streamOf<ViewQuery, ViewUpdate>(ref, viewStream(name), `a view named '${name}'`);
   const input = target.kernel.copy(options.input, 'input');
   let seen: string | undefined;
@@ -118,11 +118,6 @@ export function followView<P, V, Name extends keyof V & string>(
     return [value as ViewValue<V[Name]>];
   };
   return new Follower(target, { open: () => open({ input, seen }), accept }, options.signal);
-}
-
-function mustBeOptions(caller: string, options: object, names: readonly string[]): void {
-  mustBeObject(`the options of ${caller}`, options);
-  mustHaveOnly(caller, options, names);
 }
 
 function streamOf<Query, Message>(

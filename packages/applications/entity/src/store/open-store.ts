@@ -2,12 +2,14 @@
 
 import { hash } from 'node:crypto';
 import { mustBeObject, mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
+import { mustBeFunction } from '@troupe/actors/host';
 import { isPool } from '@troupe/postgres/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   checkStorage,
   clientHost,
   createError,
+  mustBeBoolean,
   PLACEMENT_OPTIONS,
   type RestoreOptions,
   type StorageOption,
@@ -69,8 +71,8 @@ function withoutTakeOver(option: BuiltIn): [BuiltIn, boolean] {
     const [storage, takeOver] = withoutTakeOver(inner);
     return [{ ...option, raft: { ...option.raft, storage: storage as StorageOption } }, takeOver];
   }
-  const { takeOver = false, ...rest } = option as BuiltIn & { readonly takeOver?: unknown };
-  if (typeof takeOver !== 'boolean') throw optionInvalid('storage.takeOver', 'true or false', takeOver);
+  const { takeOver = false, ...rest } = option as BuiltIn & { readonly takeOver?: boolean };
+  mustBeBoolean('storage.takeOver', takeOver);
   return [takeOver && !('raft' in rest) ? { ...rest, create: false } : rest, takeOver];
 }
 
@@ -106,12 +108,10 @@ async function builtInStore(
  */
 function customStore(store: EntityStore): OpenEntityStore {
   const { acceptsAnyType } = store;
-  if (acceptsAnyType !== undefined && typeof acceptsAnyType !== 'boolean')
-    throw optionInvalid('acceptsAnyType of the entity store', 'true or false', acceptsAnyType);
+  if (acceptsAnyType !== undefined) mustBeBoolean('acceptsAnyType of the entity store', acceptsAnyType);
   const hasItems = store.loadItems !== undefined || store.listItems !== undefined;
   const methods = [...METHODS, ...(hasItems ? ITEM_METHODS : [])].map((name) => {
-    if (typeof store[name] !== 'function')
-      throw optionInvalid(`${name} of the entity store`, 'a function', store[name]);
+    mustBeFunction(`${name} of the entity store`, store[name]);
     return [name, (...args: unknown[]) => available('custom', () => Reflect.apply(store[name] as never, store, args))];
   });
   const wrapped = Object.fromEntries(methods) as EntityStore;
