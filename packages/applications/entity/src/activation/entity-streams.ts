@@ -10,11 +10,12 @@ import { OutputGate } from '../delivery/output-gate.ts';
 import type { Work } from '../delivery/work.ts';
 import { entityError, moved, nameOf } from '../errors.ts';
 import { type Answer, Outcome } from '../routing/protocol.ts';
+import { Progress } from '../waiting.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
 import type { StreamListener } from './live-parts.ts';
 import { logPages } from './log-pages.ts';
-import { resultOnCopy, SharedViews } from './shared-views.ts';
+import { encodeResult, SharedViews } from './shared-views.ts';
 import { changeError, reportChange } from './working-state.ts';
 
 /** A stream that is not read for this many milliseconds is closed, because its reader may be gone. */
@@ -31,8 +32,8 @@ interface Stream extends StreamListener {
   /** Reports a change to the stream's copy of the state, once. Returns the error that ends the stream. */
   check: (() => Error | undefined) | undefined;
   steps: number;
-  /** Resolved by the next save or event, or when the stream is closed. */
-  changed: PromiseWithResolvers<void> | undefined;
+  /** Notified by the next save or event, or when the stream is closed. */
+  readonly changed: Progress;
   /** The unread events of each `ctx.events`. */
   readonly buffers: Set<unknown[]>;
   readonly reads: Set<DeferredReply>;
@@ -83,14 +84,14 @@ export class EntityStreams {
         const { interceptor } = this.kernel.current;
         return interceptor && origin?.context ? interceptor.resume(origin.context, step) : step();
       },
-      onSaved: () => wake(stream),
+      onSaved: () => stream.changed.notify(),
       onEvent: (event) => {
         for (const buffer of stream.buffers) if (buffer.push(event) > EVENTS_MAX) stream.buffers.delete(buffer);
-        if (stream.buffers.size > 0) wake(stream);
+        if (stream.buffers.size > 0) stream.changed.notify();
       },
       check: undefined,
       steps: 0,
-      changed: undefined,
+      changed: new Progress(),
       buffers: new Set(),
       reads: new Set(),
       readAt: this.kernel.timers.now(),
@@ -143,7 +144,7 @@ export class EntityStreams {
     stream.check?.();
     for (const reply of reads) this.answer(reply, [Outcome.Moved]);
     reads.clear();
-    wake(stream);
+    stream.changed.notify();
     generator
       ?.return(undefined)
       .then(() => stream.check?.())
@@ -162,7 +163,7 @@ export class EntityStreams {
 
   /** Waits for the next save, and resolves with whether the stream is still open. */
   private async changed(id: number, stream: Stream): Promise<boolean> {
-    if (this.streams.has(id)) await (stream.changed ??= Promise.withResolvers()).promise;
+    if (this.streams.has(id)) await stream.changed.next();
     return this.streams.has(id);
   }
 
@@ -171,7 +172,7 @@ export class EntityStreams {
     while (this.streams.has(id)) {
       const state = stream.activation.contents.savedState;
       if (isChange(state, seen)) yield stream.activation.decode((seen = state));
-      else await (stream.changed ??= Promise.withResolvers()).promise;
+      else await stream.changed.next();
     }
   }
 
@@ -188,13 +189,13 @@ export class EntityStreams {
     while (this.streams.has(id)) {
       const state = activation.contents.savedState;
       if (this.sharesViews ? state === viewed : !isChange(state, viewed)) {
-        await (stream.changed ??= Promise.withResolvers()).promise;
+        await stream.changed.next();
         continue;
       }
       viewed = state;
       const [digest, value] = this.sharesViews
         ? this.viewsOf(activation).resultOf(key, view, input)
-        : resultOnCopy(state, decoderOf(activation), view, input);
+        : encodeResult(view(activation.decode(state) as never, input));
       if (digest !== seen) yield [(seen = digest), activation.decode(value)];
     }
   }
@@ -202,7 +203,8 @@ export class EntityStreams {
   private viewsOf(activation: Activation): SharedViews {
     const bytes = activation.contents.savedState;
     let views = this.views.get(activation);
-    if (views?.bytes !== bytes) this.views.set(activation, (views = new SharedViews(bytes, decoderOf(activation))));
+    if (views?.bytes !== bytes)
+      this.views.set(activation, (views = new SharedViews(bytes, (each) => activation.decode(each))));
     return views;
   }
 
@@ -216,7 +218,7 @@ export class EntityStreams {
         while (streams.has(id)) {
           if (!stream.buffers.has(buffer)) throw overloaded(stream.activation);
           if (buffer.length > 0) yield buffer.shift();
-          else await (stream.changed ??= Promise.withResolvers()).promise;
+          else await stream.changed.next();
         }
       } finally {
         stream.buffers.delete(buffer);
@@ -229,11 +231,6 @@ export class EntityStreams {
 const isChange = (state: Uint8Array, seen: Uint8Array | undefined): boolean =>
   seen === undefined || (state !== seen && Buffer.compare(state, seen) !== 0);
 
-const decoderOf =
-  (activation: Activation) =>
-  (bytes: Uint8Array): unknown =>
-    activation.decode(bytes);
-
 /** Followers with equal inputs share a result. An input that has no stored form is not shared. */
 function inputKey(streamId: number, input: unknown): string {
   try {
@@ -241,11 +238,6 @@ function inputKey(streamId: number, input: unknown): string {
   } catch {
     return `\n${streamId}`;
   }
-}
-
-function wake(stream: Stream): void {
-  stream.changed?.resolve();
-  stream.changed = undefined;
 }
 
 function overloaded({ type, key }: Activation): Error {

@@ -63,15 +63,7 @@ export class SharedViews {
   }
 }
 
-/** Runs a view on a state of its own. */
-export const resultOnCopy = (
-  bytes: Uint8Array,
-  decode: (bytes: Uint8Array) => unknown,
-  view: EntityView<never>,
-  input: unknown,
-): ViewResult => encodeResult(view(decode(bytes) as never, input));
-
-function encodeResult(result: unknown): ViewResult {
+export function encodeResult(result: unknown): ViewResult {
   const value = encodeValue('view', result);
   return [hash('sha256', value, 'base64url'), value];
 }
