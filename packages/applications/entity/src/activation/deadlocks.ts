@@ -72,7 +72,7 @@ export class Deadlocks {
     const targets = new Map([...(gate.asks ?? [])].map((ask) => [`${ask.type}/${ask.key}`, ask]));
     for (const { type, key } of targets.values())
       routerFor(this.kernel, type)
-        .call({ type, key, kind: null, payload, requestId: undefined, timeout: DELAY.max })
+        .call({ type, key, kind: null, payload, timeout: DELAY.max })
         .catch(() => {});
   }
 

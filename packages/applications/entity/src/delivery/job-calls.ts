@@ -29,7 +29,7 @@ export async function findUnfinished(kernel: BareKernel, rows: readonly Row[]): 
     const [entity, , lane] = stepOf(group[0] as Row) as StepId;
     const queue = splitId(unescapeId(entity));
     const payload = { lane, ids: group.map(idOf) };
-    const request = { ...queue, kind: 'unfinished', payload, requestId: undefined, timeout: CHECK_TIMEOUT };
+    const request = { ...queue, kind: 'unfinished', payload, timeout: CHECK_TIMEOUT };
     const unfinished = new Set((await routerFor(kernel, queue.type).call(request)).value as number[]);
     return group.filter((row) => unfinished.has(idOf(row)));
   };

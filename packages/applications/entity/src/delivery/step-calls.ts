@@ -143,7 +143,7 @@ export class StepCalls {
   }
 
   private async succeeds({ type, key }: EntityId, kind: string | null, payload: unknown, timeout: number) {
-    const request = { type, key, kind, payload, requestId: undefined, timeout };
+    const request = { type, key, kind, payload, timeout };
     const call = routerFor(this.gate.activation.kernel, type).call(request);
     return (await call.catch(() => undefined)) !== undefined;
   }
@@ -192,13 +192,7 @@ export async function findRepeatable<T>(
   const ask = async (group: readonly T[]): Promise<readonly T[]> => {
     const payload = stepOf(group[0] as T);
     if (payload === undefined) return [];
-    const request = {
-      ...splitId(unescapeId(payload[0])),
-      kind: 'mayRepeat',
-      payload,
-      requestId: undefined,
-      timeout: CHECK_TIMEOUT,
-    };
+    const request = { ...splitId(unescapeId(payload[0])), kind: 'mayRepeat', payload, timeout: CHECK_TIMEOUT };
     const answer = await routerFor(kernel, request.type)
       .call(request)
       .catch(() => undefined);

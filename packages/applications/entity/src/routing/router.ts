@@ -45,7 +45,7 @@ export interface Request {
   readonly kind: string | null;
   /** Already validated and copied. */
   readonly payload: unknown;
-  readonly requestId: string | undefined;
+  readonly requestId?: string | undefined;
   readonly timeout: number;
   readonly origin?: Origin | undefined;
   /** The handler, step or job that waits for the reply. */
@@ -112,7 +112,7 @@ export class Router implements KernelListener {
     // Only the main node registers these messages, and only once entities have been started.
     this.coordinator = channelOf(kernel, namespace);
     this.remote = new RemoteCalls(kernel, this.coordinator, (host, calls) => this.abandon(host, calls));
-    const probe = { kind: null, payload: { op: 'probe', path: [] }, requestId: undefined, timeout: PROBE_TIMEOUT };
+    const probe = { kind: null, payload: { op: 'probe', path: [] }, timeout: PROBE_TIMEOUT };
     this.nested = new NestedWaits(
       kernel,
       async ({ type, key }) => (await this.call({ type, key, ...probe })).value,
@@ -385,8 +385,7 @@ export class Router implements KernelListener {
 /** Returns the router of a type's namespace. */
 export const routerFor = (kernel: BareKernel, type: string): Router => partOf(kernel, Router, namespaceOf(type));
 
-const isCrowded = (pipeline: Pipeline | undefined): boolean =>
-  pipeline !== undefined && pipeline.queue.length + pipeline.inFlight >= PIPELINE_RESERVE;
+const isCrowded = (pipeline: Pipeline): boolean => pipeline.queue.length + pipeline.inFlight >= PIPELINE_RESERVE;
 
 function setHostWait(pending: Pending, hasWaited: boolean): void {
   const { caller } = pending.request;

@@ -187,14 +187,7 @@ export class Entities extends EntityServiceHandle {
     if (payload.op !== 'list' && (typeof payload.id !== 'string' || !/^[\w-]{1,64}$/.test(payload.id)))
       throw optionInvalid('id', 'the id of a set-aside message', payload.id);
     if (isClosed) throw stopped();
-    const request = {
-      type: typeOf(definition),
-      key,
-      kind: null,
-      payload,
-      requestId: undefined,
-      timeout: timeoutOf(kernel, options),
-    };
+    const request = { type: typeOf(definition), key, kind: null, payload, timeout: timeoutOf(kernel, options) };
     return (await routerFor(kernel, request.type).call(request, options.signal)).value as T;
   }
 }

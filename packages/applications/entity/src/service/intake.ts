@@ -61,11 +61,8 @@ export const orderHookOf = (kernel: BareKernel, type: string): EntityType['hooks
   partOf(kernel, ShardHost, namespaceOf(type)).types.get(type)?.hooks.orderOf;
 
 /** Calls an entity by its type and key, without a ref. */
-export async function askEntity<T>(
-  kernel: BareKernel,
-  call: Omit<Request, 'requestId' | 'timeout'> & Partial<Request>,
-): Promise<T> {
-  return (await routerFor(kernel, call.type).call({ requestId: undefined, timeout: ASK_TIMEOUT, ...call })).value as T;
+export async function askEntity<T>(kernel: BareKernel, call: Omit<Request, 'timeout'> & Partial<Request>): Promise<T> {
+  return (await routerFor(kernel, call.type).call({ timeout: ASK_TIMEOUT, ...call })).value as T;
 }
 
 /** Whether new work must go to a host, as in release 0.3. It then logs a warning if there is none. */

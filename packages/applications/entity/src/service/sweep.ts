@@ -49,7 +49,7 @@ export async function sweep({ lifetime, kernel, type, outdated }: Sweep, options
   const failed: string[] = [];
   let [migrated, failures, cause] = [0, 0, undefined as Error | undefined];
   async function migrate(key: string): Promise<void> {
-    const request = { type: type.name, key, kind: null, payload: { op: 'migrate' }, requestId: undefined };
+    const request = { type: type.name, key, kind: null, payload: { op: 'migrate' } };
     try {
       const { value } = await retrying((left) =>
         routerFor(kernel, type.name).call({ ...request, timeout: left }, signal),

@@ -98,7 +98,7 @@ export class ReminderClock {
   private async wake({ type, key }: DueEntity, id: string): Promise<void> {
     this.waking.add(id);
     this.slots.set(id, this.kernel.timers.now() + SLOT_TIMEOUT);
-    const request = { type, key, kind: null, payload: undefined, requestId: undefined, timeout: WAKE_TIMEOUT };
+    const request = { type, key, kind: null, payload: undefined, timeout: WAKE_TIMEOUT };
     // The reply is false if the entity's own clock found nothing due.
     const hasFired = await routerFor(this.kernel, type)
       .call(request)
