@@ -19,22 +19,13 @@ export async function readStates<S>(
 ): Promise<{ readonly states: readonly (readonly [key: string, state: S])[]; readonly last: string | undefined }> {
   const { coordinator } = routerFor(kernel, type);
   const decode = (bytes: Uint8Array | undefined): S => decodeOn(kernel, namespaceOf(type), bytes as Uint8Array) as S;
+  const query = { type, after, prefix };
   if (label === undefined) {
-    const { keys, states, last } = (await coordinator.call(0, {
-      op: 'entity-states',
-      type,
-      after,
-      prefix,
-    })) as KeysPage;
+    const { keys, states, last } = (await coordinator.call(0, { op: 'entity-states', ...query })) as KeysPage;
     return { states: keys.map((key, index) => [key, decode(states?.[index])]), last };
   }
-  const { keys, last } = (await coordinator.call(0, {
-    op: 'entity-keys',
-    type: indexType(type, label),
-    after,
-    prefix,
-    having: 'state',
-  })) as KeysPage;
+  const indexed = { ...query, type: indexType(type, label), having: 'state' } as const;
+  const { keys, last } = (await coordinator.call(0, { op: 'entity-keys', ...indexed })) as KeysPage;
   if (keys.length === 0) return { states: [], last };
   const records = (await coordinator.call(0, {
     op: 'entity-load',

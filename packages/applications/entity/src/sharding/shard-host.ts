@@ -151,20 +151,8 @@ export class ShardHost implements Surroundings, KernelListener {
     return this.table.active.size;
   }
 
-  configure(
-    types: readonly EntityType[],
-    {
-      kind,
-      name,
-      activeMax,
-      handoffTimeout,
-      isExclusive,
-      hasCollections,
-      acceptsAnyType,
-      mayRejectTypes,
-      isInCluster,
-    }: HostSettings,
-  ): void {
+  configure(types: readonly EntityType[], settings: HostSettings): void {
+    const { kind, name, activeMax, handoffTimeout } = settings;
     this.kind = kind;
     this.name = name;
     this.types = new Map(types.map((type) => [type.name, type]));
@@ -173,12 +161,12 @@ export class ShardHost implements Surroundings, KernelListener {
     const idle = Math.min(...types.map((type) => type.idle));
     this.table.configure({ activeMax, idle, backsOff: this.kind !== 'entity', hookTimeout: handoffTimeout });
     this.monitor.configure(kind, name, [...this.types.keys()]);
-    this.saver.isExclusive = isExclusive;
-    this.hasCollections = hasCollections;
-    this.codeWaits.isInCluster = isInCluster;
+    this.saver.isExclusive = settings.isExclusive;
+    this.hasCollections = settings.hasCollections;
+    this.codeWaits.isInCluster = settings.isInCluster;
     this.lasting.isFinishing = false;
-    this.acceptsAnyType = acceptsAnyType !== false;
-    this.mayRejectTypes = mayRejectTypes === true;
+    this.acceptsAnyType = settings.acceptsAnyType !== false;
+    this.mayRejectTypes = settings.mayRejectTypes === true;
     for (const router of this.routers) {
       router.readers ??= new Set();
       router.isStopping = false;
