@@ -8,7 +8,7 @@ import type { Table } from '@troupe/storage';
 import { DEFAULT_NAMES } from '../namespaces.ts';
 import { checkCollections } from '../store/embedded-collections.ts';
 import { entityKey, FLOAT_BYTES, nextKey, numberOf, Tag } from '../store/embedded-rows.ts';
-import { textOf } from '../store/text-bytes.ts';
+import { idOf } from '../store/transfer/rows.ts';
 import { partIdsOf } from './attachments.ts';
 import { peekRecord } from './record.ts';
 
@@ -21,8 +21,7 @@ export function findGarbage(table: Table, owner: string): ((key: Buffer) => bool
   const dropped = new Set(keysOf(table, Tag.Dropped).map((key) => numberOf(key)));
   const parts = new Set<string>();
   for (const row of keysOf(table, Tag.Entity)) {
-    const text = textOf(row.subarray(2));
-    const [type, key] = [text.slice(0, row[1]), text.slice(row[1])];
+    const { type, key } = idOf(row);
     if (type.includes('#')) continue;
     const record = (table.get(row) as Buffer).subarray(FLOAT_BYTES);
     const { attachments = [], archive = [], outbox } = peekRecord(type, record)?.extras ?? {};

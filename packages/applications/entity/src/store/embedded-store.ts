@@ -34,6 +34,7 @@ import { decodeIdentity, encodeIdentity, IDENTITY, identityIn, kindOfOwner, othe
 import { openRestore } from './restore.ts';
 import { textOf } from './text-bytes.ts';
 import { LAYOUTS } from './transfer/backup-file.ts';
+import { recordRows } from './transfer/rows.ts';
 
 /** Sorts after every key that starts with the same bytes, because it is longer than any of them. */
 const LAST = Buffer.alloc(1_026, 0xff);
@@ -62,9 +63,9 @@ interface Batch {
 export async function embeddedStore(
   host: ClientHost,
   storage: Exclude<StorageOption, 'memory'>,
-  name = 'entities',
-  kind: ServiceKind = 'entity',
-  takesOver = false,
+  name: string,
+  kind: ServiceKind,
+  takesOver: boolean,
 ): Promise<OpenEntityStore> {
   const subject = { service: kind, definition: LAYOUTS.rows };
   const restore = await openRestore({ host, kind, name, restore: storage.restore, directory: storage.directory });
@@ -149,7 +150,7 @@ class EmbeddedStore implements OpenEntityStore {
   async identify(proposed: StoreIdentity): Promise<StoreIdentity> {
     const [record] = await this.load([IDENTITY]);
     if (record !== undefined) return decodeIdentity(record);
-    await this.enqueue(({ rows }) => [rows.push(identityRow(proposed))]);
+    await this.enqueue(({ rows }) => [rows.push(...recordRows(IDENTITY, 0, encodeIdentity(proposed), undefined))]);
     return proposed;
   }
 
@@ -286,11 +287,6 @@ class EmbeddedStore implements OpenEntityStore {
     for (const [index, { resolve }] of queued.entries()) resolve(results[index] as readonly number[]);
   }
 }
-
-const identityRow = (identity: StoreIdentity): TableChange => [
-  entityKey(IDENTITY),
-  withFloat(Number.NaN, encodeIdentity(identity)),
-];
 
 function epochsIn(table: Table): number[] {
   return Array.from({ length: SHARDS }, (_, shard) => table.get(epochKey(shard))?.readDoubleBE() ?? 0);

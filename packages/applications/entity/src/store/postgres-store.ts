@@ -6,6 +6,7 @@ import type { PostgresConnectionOptions } from '@troupe/postgres';
 import { byteaArray, Connections, mustBeTableName, sqlStateOf } from '@troupe/postgres/internal';
 import { threshold } from '@troupe/protocol/internal';
 import { createError } from '@troupe/service-kit';
+import { nextKey } from './embedded-rows.ts';
 import {
   clearsItems,
   type EntityChange,
@@ -72,7 +73,7 @@ const LAST = Buffer.alloc(2 * ITEM_KEY_LENGTH_MAX + 1, 0xff);
 export async function postgresStore(
   { table = 'troupe_entities', create = true, ...pooling }: PostgresStoreOptions,
   log: Logger,
-  beforeOpen?: (connections: Connections) => Promise<void>,
+  beforeOpen: (connections: Connections, query: Query) => Promise<void>,
 ): Promise<OpenEntityStore> {
   mustBeTableName('the table of the PostgreSQL store', table);
   if (typeof create !== 'boolean') throw optionInvalid('create', 'true or false', create);
@@ -84,7 +85,7 @@ export async function postgresStore(
   const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
   const prepared: Query = (text, ...values) => available('PostgreSQL', () => connections.prepared(text, ...values));
   try {
-    await beforeOpen?.(connections);
+    await beforeOpen(connections, query);
     const server = await openRecords(query, table, create, log);
     const reads = new ReadQueue(Math.ceil(connections.size / 2));
     const db: Database = {
@@ -185,8 +186,7 @@ function recordStore(db: Database): OpenEntityStore {
       return rows.map((row) => ({ type: textOf(row.type), key: textOf(row.key), dueAt: row.due.readDoubleBE() }));
     },
     async keys(type, after, limit) {
-      // A zero byte makes the smallest key that sorts after `after`.
-      const first = after === undefined ? Buffer.alloc(0) : Buffer.concat([textBytes(after), Buffer.alloc(1)]);
+      const first = after === undefined ? Buffer.alloc(0) : nextKey(textBytes(after));
       return (await read<{ key: Buffer }>(sql.keys, textBytes(type), first, limit)).map(({ key }) => textOf(key));
     },
     close: () => db.close(),

@@ -107,8 +107,8 @@ export const EntityMachine: RaftDefinition<Command, Query, readonly number[], An
 export async function raftStore(
   system: System,
   options: RaftStoreOptions & { readonly cluster: string },
-  name: string = options.cluster,
-  kind: ServiceKind = 'entity',
+  name: string,
+  kind: ServiceKind,
 ): Promise<OpenEntityStore> {
   const subject = { service: kind, definition: LAYOUTS.snapshot };
   const { cluster } = options;

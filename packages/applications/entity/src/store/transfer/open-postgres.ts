@@ -4,7 +4,7 @@ import type { Connections } from '@troupe/postgres/internal';
 import { type BackupSource, createError } from '@troupe/service-kit';
 import { DEFAULT_NAMES, NAMESPACES } from '../../namespaces.ts';
 import type { OpenEntityStore } from '../entity-store.ts';
-import { available, storeError } from '../errors.ts';
+import { storeError } from '../errors.ts';
 import { type PostgresStoreOptions, postgresStore } from '../postgres-store.ts';
 import { findStore, type Query } from '../postgres-tables.ts';
 import { openRestore } from '../restore.ts';
@@ -26,14 +26,13 @@ export async function openPostgres(
   const { table } = options;
   const restore = await openRestore(target);
   let backup: BackupSource | undefined;
-  const store = await postgresStore(options, host.log, async (connections) => {
+  const store = await postgresStore(options, host.log, async (connections, query) => {
     backup = async function* (run) {
       await using reader = await PostgresReader.open(connections, table);
       return yield* encodeRows(run, kind, reader.rows());
     };
     if (restore !== undefined) await restorePostgres(host, connections, table, restore);
     else if (kind === 'durable') {
-      const query: Query = (text, ...values) => available('PostgreSQL', () => connections.query(text, ...values));
       if (!(await findStore(query, table)).isFound) await reportSeparate(target, query, table, takesOver);
       else if (takesOver) {
         await mustBeStopped(target, connections, table);
