@@ -4,6 +4,7 @@ import { hash } from 'node:crypto';
 import type { EntitySource } from '@troupe/actors';
 import type { Revocable } from '@troupe/entity/extension';
 import type { Entry } from '../data/format.ts';
+import type { Subscription } from '../definition/definitions.ts';
 
 /** The basic fields of a message. A handler gets a `DeliveredMessage`, which has all of them. */
 export interface Message<T> {
@@ -33,12 +34,6 @@ export interface DeliveredMessage<T> extends Message<T> {
   readonly entity: <R>(definition: EntitySource<R>, key: string) => R;
 }
 
-interface Source {
-  readonly name: string;
-  readonly lane: string;
-  readonly entity: { readonly name: string };
-}
-
 /** A class, so that the signal and the unique id are created only for a handler that reads them. */
 export class Delivery<T> implements DeliveredMessage<T> {
   readonly id: number;
@@ -47,10 +42,10 @@ export class Delivery<T> implements DeliveredMessage<T> {
   readonly attempt: number;
   readonly enqueuedAt: number;
   readonly #code: Revocable;
-  readonly #source: Source;
+  readonly #source: Subscription<T>;
   readonly #entry: Entry;
 
-  constructor(code: Revocable, source: Source, entry: Entry, payload: T) {
+  constructor(code: Revocable, source: Subscription<T>, entry: Entry, payload: T) {
     this.#code = code;
     this.#source = source;
     this.#entry = entry;

@@ -19,7 +19,7 @@ import type { Settings } from '../data/format.ts';
 import type { Enqueued, NewMessage } from '../data/new-message.ts';
 import { type Admitted, BATCH_BYTES, BATCH_MAX } from '../entity/admission.ts';
 import { fromSignedIds, type SignedIds } from '../entity/legacy/signed-ids.ts';
-import { firstOf, type QueueRef } from '../entity/queue-entity.ts';
+import { firstOf } from '../entity/queue-entity.ts';
 import { closed, idConflict, queueError, unconfirmed } from '../errors.ts';
 import { nameOfLane } from '../lanes/lane.ts';
 import type { IntakeClient } from './intake-client.ts';
@@ -39,7 +39,6 @@ export const WATCH_MAX = 60_000;
 export class Producer {
   private readonly lifetime: Lifetime;
   private readonly name: string;
-  private readonly ref: QueueRef;
   private readonly settings: Settings;
   private readonly intake: IntakeClient;
   private readonly pending = new Set<Pending>();
@@ -47,12 +46,11 @@ export class Producer {
   /** Set while the queue is full. Aborting the controller ends the wait. */
   private full: { readonly lane: string; readonly wait: AbortController } | undefined = undefined;
 
-  constructor(lifetime: Lifetime, settings: Settings, ref: QueueRef, intake: IntakeClient) {
+  constructor(lifetime: Lifetime, settings: Settings, intake: IntakeClient) {
     this.lifetime = lifetime;
     this.name = settings.name;
     this.settings = settings;
     this.intake = intake;
-    this.ref = ref;
     lifetime.onClose(() => {
       for (const each of this.pending) if (!each.call.mayHaveEffect) this.fail(each, closed(lifetime.name));
     });
@@ -121,14 +119,14 @@ export class Producer {
   }
 
   private async store(messages: readonly NewMessage[]): Promise<Admitted | SignedIds> {
-    const { intake, settings, ref } = this;
+    const { intake, settings } = this;
     const timeout = BATCH_TIMEOUT;
-    if (!intake.isAvailable) return await ref.ask.add(messages, { timeout });
+    if (!intake.isAvailable) return await intake.ref.ask.add(messages, { timeout });
     const add = async (signal?: AbortSignal): Promise<Admitted | SignedIds> => {
       const followsOthers = messages.some(({ key, deduplicationId }) => (key ?? deduplicationId) !== undefined);
       if ((followsOthers || intake.isAhead) && !(await this.catchUp(signal)))
         return { results: [], fullLane: undefined };
-      return await ref.ask.add(messages, { timeout, ...(signal && { signal }) });
+      return await intake.ref.ask.add(messages, { timeout, ...(signal && { signal }) });
     };
     if (waitsForHost(intake.kernel, 'queue', intake.type)) return await add();
     const admitted =
@@ -154,7 +152,7 @@ export class Producer {
     const { host } = lifetime;
     const { wait } = (this.full = { lane, wait: new AbortController() });
     const cancelTimer = host.after(WATCH_MAX, () => wait.abort());
-    const watch = (signal: AbortSignal): Promise<void> => firstOf(this.ref.stream.capacity(undefined, { signal }));
+    const watch = (signal: AbortSignal): Promise<void> => firstOf(intake.ref.stream.capacity(undefined, { signal }));
     const watchOwner = async (noHost: AbortSignal): Promise<void> => {
       const signal = AbortSignal.any([noHost, wait.signal]);
       if (await this.catchUp(signal)) await watch(signal);

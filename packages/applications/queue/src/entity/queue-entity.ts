@@ -168,9 +168,7 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         return { inIntake: hasMovedIntake(ctx) };
       },
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
-      exchange: moving((state, request: Exchange, ctx) =>
-        exchange(state, laneOf(state, request.lane, ctx), request, ctx),
-      ),
+      exchange: moving((state, request: Exchange, ctx) => exchange(state, laneOf(state, request.lane, ctx), request)),
       holders: holdersOf,
       settleStepIds,
       recover: moving(async (state, process: string, ctx) => {
@@ -189,16 +187,14 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         laneOf(state, lane, ctx).resolve(await resolveAlias(id, ctx), isRequeued),
       ),
       messages: (state, { lane, states, cursor }: Listing, ctx) =>
-        listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value, ctx),
-      lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup, ctx)),
-      unfinished: moving((state, { lane, ids }: Jobs, ctx) => unfinished(laneOf(state, lane, ctx), ids, ctx)),
-      purge: moving((state, request: Purge, ctx) =>
-        purge(laneOf(state, request.lane, ctx), newestId(state), request, ctx),
-      ),
+        listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value),
+      lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup)),
+      unfinished: moving((state, { lane, ids }: Jobs, ctx) => unfinished(laneOf(state, lane, ctx), ids)),
+      purge: moving((state, request: Purge, ctx) => purge(laneOf(state, request.lane, ctx), newestId(state), request)),
       pause(state, { lane, isPaused }: Pause, ctx) {
         laneOf(state, lane, ctx).state.isPaused = isPaused;
       },
-      oldestAge: (state, lane: string, ctx) => oldestAge(laneOf(state, lane, ctx), ctx),
+      oldestAge: (state, lane: string, ctx) => oldestAge(laneOf(state, lane, ctx)),
       schedule: (_state, declaration: Declaration, ctx) => schedule(declaration, ctx),
       unschedule: (_state, name: string, ctx) => unschedule(name, ctx),
       schedules: (_state, after: string, ctx) => listSchedules(after, ctx),
@@ -227,16 +223,12 @@ function moving<P, R>(change: Change<P, R>): Change<P, R> {
   };
 }
 
-async function lookUp(
-  lane: Lane,
-  { target, cancels }: Lookup,
-  ctx: EntityContext,
-): ReturnType<QueueProtocol['lookUp']> {
-  if (!(await buildLocators(lane, ctx))) return 'again';
-  const found = await find(lane, typeof target === 'number' ? await resolveAlias(target, ctx) : target, ctx);
+async function lookUp(lane: Lane, { target, cancels }: Lookup): ReturnType<QueueProtocol['lookUp']> {
+  if (!(await buildLocators(lane))) return 'again';
+  const found = await find(lane, typeof target === 'number' ? await resolveAlias(target, lane.ctx) : target);
   if (found === undefined) return undefined;
-  if (!cancels) return { ...found, entry: (await withPayloads([found.entry], ctx))[0] as Entry };
-  await cancel(lane, found, ctx);
+  if (!cancels) return { ...found, entry: (await withPayloads([found.entry], lane.ctx))[0] as Entry };
+  await cancel(lane, found);
   await sweep(lane);
   return { state: found.state };
 }

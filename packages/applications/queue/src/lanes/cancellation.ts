@@ -3,7 +3,6 @@
  * there as a *tombstone*, and is deleted when it reaches the front.
  */
 
-import type { EntityContext } from '@troupe/entity';
 import { threshold } from '@troupe/protocol/internal';
 import { type MessageState, RANK_ZERO } from '../data/format.ts';
 import { isUpTo } from '../data/message-ids.ts';
@@ -29,7 +28,7 @@ export interface PurgeProgress {
   readonly isDone: boolean;
 }
 
-export async function cancel(lane: Lane, { key, state, entry }: Found, ctx: EntityContext): Promise<void> {
+export async function cancel(lane: Lane, { key, state, entry }: Found): Promise<void> {
   const counts = lane.state;
   const log = `${lane.name}/r/`;
   if (state === 'dead') return void (await lane.resolve(entry.id, false));
@@ -40,7 +39,7 @@ export async function cancel(lane: Lane, { key, state, entry }: Found, ctx: Enti
     counts.tombstones[state === 'blocked' ? 'blocked' : 'ready']++;
     return lane.items.put(key, { ...entry, isCancelled: true });
   }
-  ctx.items.delete(key);
+  lane.ctx.items.delete(key);
   counts.delayed--;
   if (state === 'ready') counts.ranked[entry.dueAt < RANK_ZERO ? 'early' : 'late']--;
   await lane.finish(entry);
@@ -59,11 +58,11 @@ export async function sweep(lane: Lane): Promise<boolean> {
 }
 
 /** Purges one page. */
-export async function purge(lane: Lane, newestId: number, request: Purge, ctx: EntityContext): Promise<PurgeProgress> {
+export async function purge(lane: Lane, newestId: number, request: Purge): Promise<PurgeProgress> {
   const { lastId = newestId, count = 0, cursor } = request.progress ?? {};
-  const page = await list(lane, request.states, cursor, PURGE_PAGE.value, ctx);
+  const page = await list(lane, request.states, cursor, PURGE_PAGE.value);
   const doomed = page.found.filter(({ entry }) => isUpTo(entry.id, lastId));
-  await Promise.all(doomed.map((found) => cancel(lane, found, ctx)));
+  await Promise.all(doomed.map((found) => cancel(lane, found)));
   const isSwept = await sweep(lane);
   const isDone = isSwept && page.cursor === undefined;
   return { lastId, count: count + doomed.length, cursor: page.cursor ?? { range: Infinity, after: undefined }, isDone };

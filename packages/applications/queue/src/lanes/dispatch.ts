@@ -5,7 +5,6 @@
  * The queue has no timer. It tells each consumer when a delay or another consumer's lease ends.
  */
 
-import type { EntityContext } from '@troupe/entity';
 import { assert } from '@troupe/protocol';
 import { RECOVERY_TIMING, type Threshold, threshold } from '@troupe/protocol/internal';
 import { activeIn, type Entry, type LaneState, type Lease, type State } from '../data/format.ts';
@@ -96,7 +95,7 @@ export function extendLeases(lane: Lane): void {
       Object.assign(lease, { expiresAt: lane.now + (lease.duration ?? lane.settings.lease), canExtend: false });
 }
 
-export async function exchange(state: State, lane: Lane, request: Exchange, ctx: EntityContext): Promise<Reply> {
+export async function exchange(state: State, lane: Lane, request: Exchange): Promise<Reply> {
   const { consumer, thread, incarnation, wanted, wantsSuspect, lease: duration } = request;
   const { leases } = lane.state;
   const held = new Set(leases.get(consumer)?.positions);
@@ -114,7 +113,6 @@ export async function exchange(state: State, lane: Lane, request: Exchange, ctx:
     lane,
     isOpen ? Math.min(wanted, allowed, DELIVERIES_MAX.value) : 0,
     canTakeSuspect,
-    ctx,
   );
   const all = [...held, ...positions];
   assert(positions.length <= Math.max(0, allowed), 'deliveries to stay within the rate limit and the active limit');
@@ -197,30 +195,25 @@ function grant({ state: { grants }, settings: { rateLimit }, now }: Lane, count:
 }
 
 /** Takes up to `count` messages. A thread has at most one suspect, so that a crash can be attributed. */
-async function take(
-  lane: Lane,
-  count: number,
-  canTakeSuspect: boolean,
-  ctx: EntityContext,
-): Promise<Pick<Reply, 'positions' | 'entries'>> {
+async function take(lane: Lane, count: number, canTakeSuspect: boolean): Promise<Pick<Reply, 'positions' | 'entries'>> {
   const { state } = lane;
   const suspect = count > 0 && canTakeSuspect ? await lane.takeSuspect() : undefined;
   const left = suspect === undefined ? count : isLastTrial(suspect[1]) ? 0 : count - 1;
-  const early = await peekRanked(lane, 'early', left, ctx);
+  const early = await peekRanked(lane, 'early', left);
   const log = await lane.peek(left - early.length);
   const ready = log.filter(({ isCancelled }) => !isCancelled);
   const isLogEmptied = state.head + log.length === state.tail;
-  const late = isLogEmptied ? await peekRanked(lane, 'late', left - early.length - ready.length, ctx) : [];
-  const entries = await withPayloads([...(suspect ? [suspect[1]] : []), ...early, ...ready, ...late], ctx);
+  const late = isLogEmptied ? await peekRanked(lane, 'late', left - early.length - ready.length) : [];
+  const entries = await withPayloads([...(suspect ? [suspect[1]] : []), ...early, ...ready, ...late], lane.ctx);
 
   const positions = suspect ? [suspect[0]] : [];
   const drops: Promise<void>[] = [];
-  for (const entry of early.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry, ctx));
+  for (const entry of early.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry));
   for (const entry of log)
     if (entry.isCancelled) drops.push(lane.dropTombstone(entry));
     else if (positions.length < entries.length) positions.push(lane.takeHead(entry));
     else break;
-  for (const entry of late.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry, ctx));
+  for (const entry of late.slice(0, entries.length - positions.length)) positions.push(takeRanked(lane, entry));
   await Promise.all(drops);
   grant(lane, entries.length);
   return { entries, positions };

@@ -67,7 +67,7 @@ export class Lane {
   /** The difference between the queue time and the wall clock. */
   readonly offset: number;
   readonly items: LaneItems;
-  private readonly ctx: EntityContext;
+  readonly ctx: EntityContext;
 
   constructor(settings: LaneSettings, queue: State, name: string, ctx: EntityContext) {
     this.name = name;
@@ -126,9 +126,8 @@ export class Lane {
       return this.retry({ ...stored, deferrals, crashes: 0 }, deferrals, delay ?? deferralDelay(deferrals));
     const entry = { ...stored, attempts: stored.attempts + 1, crashes: 0 };
     const isDead = isFinal || entry.attempts >= this.settings.retry.attempts;
-    if (isDead) this.bury(entry, error);
-    else this.retry(entry, entry.attempts, delay);
-    if (!isDead) return;
+    if (!isDead) return this.retry(entry, entry.attempts, delay);
+    this.bury(entry, error);
     this.state.depth--;
     await this.unblock(entry);
   }

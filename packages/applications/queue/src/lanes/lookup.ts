@@ -5,7 +5,6 @@
  * lane gets its locators with the first lookup, page by page, and keeps them from then on.
  */
 
-import type { EntityContext } from '@troupe/entity';
 import { threshold } from '@troupe/protocol/internal';
 import {
   depthOf,
@@ -77,12 +76,11 @@ export async function list(
   states: readonly MessageState[],
   cursor: Cursor | undefined,
   limit: number,
-  ctx: EntityContext,
 ): Promise<{ found: Found[]; cursor: Cursor | undefined }> {
   for (const [range, [state, from, before]] of rangesOf(lane).entries()) {
     if (range < (cursor?.range ?? 0) || !states.includes(state)) continue;
     const after = range === cursor?.range ? cursor.after : undefined;
-    const page = await ctx.items.range<Entry>({ from, before, after, limit });
+    const page = await lane.ctx.items.range<Entry>({ from, before, after, limit });
     const found = page
       .filter(([, entry]) => !entry.isCancelled)
       .map(([key, entry]) => foundAt(lane, key, state, entry));
@@ -96,12 +94,12 @@ export async function list(
 
 /** Like `list`, with as many payloads as fit in a reply. */
 export async function listWithPayloads(
-  ...[lane, states, cursor, limit, ctx]: Parameters<typeof list>
+  ...[lane, states, cursor, limit]: Parameters<typeof list>
 ): ReturnType<typeof list> {
-  const page = await list(lane, states, cursor, limit, ctx);
+  const page = await list(lane, states, cursor, limit);
   const entries = await withPayloads(
     page.found.map(({ entry }) => entry),
-    ctx,
+    lane.ctx,
   );
   const found = entries.map((entry, index) => ({ ...(page.found[index] as Found), entry }));
   if (found.length === page.found.length) return { found, cursor: page.cursor };
@@ -110,8 +108,8 @@ export async function listWithPayloads(
 }
 
 /** Writes one more page of locators. Returns whether every waiting message has one. */
-export async function buildLocators(lane: Lane, ctx: EntityContext): Promise<boolean> {
-  const { name, state } = lane;
+export async function buildLocators(lane: Lane): Promise<boolean> {
+  const { name, state, ctx } = lane;
   const locators = (state.locators ??= { builtTo: `${name}/`, stamp: '' });
   if (locators.builtTo === undefined) return true;
   const page = await ctx.items.range<Entry>({ after: locators.builtTo, before: `${name}/x/`, limit: PAGE_MAX.value });
@@ -138,26 +136,26 @@ export function checkLocators(state: State): void {
 }
 
 /** Finds a message by its id or its deduplication id. The locators must have been built. */
-export async function find(lane: Lane, target: number | string, ctx: EntityContext): Promise<Found | undefined> {
+export async function find(lane: Lane, target: number | string): Promise<Found | undefined> {
   if (typeof target === 'string') {
-    const known = await ctx.items.get<RememberedId>(KEYS.id(target));
-    return known && lane.now < known[2] ? await find(lane, known[0], ctx) : undefined;
+    const known = await lane.ctx.items.get<RememberedId>(KEYS.id(target));
+    return known && lane.now < known[2] ? await find(lane, known[0]) : undefined;
   }
-  return (await findInactive(lane, target, ctx)) ?? (await activeOf(lane)).find(({ entry }) => entry.id === target);
+  return (await findInactive(lane, target)) ?? (await activeOf(lane)).find(({ entry }) => entry.id === target);
 }
 
 /** Returns the ids of the messages that can still be delivered, including dead letters. Without locators, it returns all. */
-export async function unfinished(lane: Lane, ids: readonly number[], ctx: EntityContext): Promise<readonly number[]> {
+export async function unfinished(lane: Lane, ids: readonly number[]): Promise<readonly number[]> {
   if (depthOf(lane.state) + lane.state.dead === 0) return [];
-  if (!(await buildLocators(lane, ctx))) return ids;
+  if (!(await buildLocators(lane))) return ids;
   const active = new Set((await activeOf(lane)).map(({ entry }) => entry.id));
-  const inactive = await Promise.all(ids.map((id) => findInactive(lane, id, ctx)));
+  const inactive = await Promise.all(ids.map((id) => findInactive(lane, id)));
   return ids.filter((id, index) => active.has(id) || inactive[index] !== undefined);
 }
 
-async function findInactive(lane: Lane, id: number, ctx: EntityContext): Promise<Found | undefined> {
-  const key = (await ctx.items.get<string>(KEYS.locator(lane.name, id))) ?? KEYS.dead(lane.name, id);
-  const entry = await ctx.items.get<Entry>(key);
+async function findInactive(lane: Lane, id: number): Promise<Found | undefined> {
+  const key = (await lane.ctx.items.get<string>(KEYS.locator(lane.name, id))) ?? KEYS.dead(lane.name, id);
+  const entry = await lane.ctx.items.get<Entry>(key);
   return entry?.id === id ? foundAt(lane, key, stateAt(rangesOf(lane), key) as MessageState, entry) : undefined;
 }
 
@@ -169,8 +167,8 @@ async function activeOf(lane: Lane): Promise<Found[]> {
 }
 
 /** Returns for how long the message at the front has been due without a consumer, in milliseconds. */
-export async function oldestAge(lane: Lane, ctx: EntityContext): Promise<number> {
-  const { name, state, now, offset } = lane;
+export async function oldestAge(lane: Lane): Promise<number> {
+  const { name, state, now, offset, ctx } = lane;
   const fronts = (await lane.peek(1)).filter(({ isCancelled }) => !isCancelled);
   const first = async (from: number, before: number, reverse = false): Promise<Entry[]> => {
     const range = { from: KEYS.timed(name, 'delayed', from), before: KEYS.timed(name, 'delayed', before) };

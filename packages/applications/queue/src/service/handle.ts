@@ -167,8 +167,7 @@ export class Queues extends EntityServiceHandle {
    * it also works while no host is running, and then counts all new messages as `ready`.
    */
   async stats(source: Subscription<unknown> | string, options: RequestOptions = {}): Promise<QueueStats> {
-    const limits = this.#limits('queues.stats', options);
-    const { name, intake } = this.#locate(source);
+    const { name, intake, limits } = this.#prepare('stats', source, options);
     const stats = (await intake.stats(limits)).find((each) => each.name === name);
     if (stats === undefined) throw unknownQueue(name);
     return stats;
@@ -393,8 +392,8 @@ export class Queues extends EntityServiceHandle {
       return await tellInTransaction(this.#lifetime.host.owner, options.transaction, tell);
     }
     if (!this.#producers.has(name)) {
-      const { ref, intake } = this.#locate(target as Subscription<unknown>);
-      this.#producers.set(name, new Producer(this.#lifetime, target.queueSettings, ref, intake));
+      const { intake } = this.#locate(target as Subscription<unknown>);
+      this.#producers.set(name, new Producer(this.#lifetime, target.queueSettings, intake));
     }
     return await (this.#producers.get(name) as Producer).send(message, options);
   }
