@@ -25,15 +25,19 @@ export const HEARTBEAT = 15_000;
 /** A value in oRPC's JSON form. It is wrapped in an array, which keeps undefined apart from no value. */
 export type Encoded = readonly [json: unknown, meta: never[]];
 
-/** A call, or the start of a stream. */
-export interface Operation<Input = Encoded> {
-  /** Increases within a session, which ignores an id that is not above those it has. */
-  readonly id: number;
-  readonly verb: 'ask' | 'follow' | 'stream';
+/** A route and a key, with the input of a call or a stream. */
+export interface Target<Input> {
   readonly group: string;
   readonly name: string;
   readonly key: string;
   readonly input: Input;
+}
+
+/** A call, or the start of a stream. */
+export interface Operation<Input = Encoded> extends Target<Input> {
+  /** Increases within a session, which ignores an id that is not above those it has. */
+  readonly id: number;
+  readonly verb: 'ask' | 'follow' | 'stream';
   /** Whether another session may have run the call, or may have lost values of the stream. */
   readonly isRepeat: boolean;
   readonly cursor?: string | undefined;
@@ -126,12 +130,8 @@ export interface CallRequest {
 }
 
 /** The procedure `subscribe`, which release 0.3 uses, takes a list of these, and yields lists of updates. */
-export interface StreamRequest {
+export interface StreamRequest<Input = unknown> extends Target<Input> {
   readonly verb: 'follow' | 'stream';
-  readonly group: string;
-  readonly name: string;
-  readonly key: string;
-  readonly input: unknown;
   readonly cursor: string | undefined;
 }
 

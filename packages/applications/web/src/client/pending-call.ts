@@ -1,21 +1,14 @@
-import type { Failure } from '../contract.ts';
+import type { Failure, Target } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type CallOptions, checkedTimeout } from './options.ts';
 import { type RequestFailure, randomId, unanswered, unreachable, unsendable } from './transport.ts';
 
 const CANCELLED: Failure = { code: 'TROUPE_WEB_CANCELLED', kind: 'cancelled', message: 'The call was cancelled.' };
 
-/** A route and a key, with the input as `encode` returns it. */
-export interface Target {
-  readonly group: string;
-  readonly name: string;
-  readonly key: string;
-  readonly input: string;
-}
-
 /** A call, until it has an answer, times out or is cancelled. */
 export class PendingCall {
-  readonly request: Target & { readonly verb: 'ask'; readonly requestId: string };
+  /** Its input is as `encode` returns it. */
+  readonly request: Target<string> & { readonly verb: 'ask'; readonly requestId: string };
   readonly result: Promise<unknown>;
   /** Whether an attempt that is over may have taken effect. */
   isRepeat = false;
@@ -29,7 +22,7 @@ export class PendingCall {
   #settle: (reply: unknown, error?: GatewayError) => void = () => {};
 
   /** @throws TROUPE_OPTION_INVALID, TROUPE_WEB_CANCELLED */
-  constructor(target: Target, { signal, requestId = randomId(), timeout }: CallOptions) {
+  constructor(target: Target<string>, { signal, requestId = randomId(), timeout }: CallOptions) {
     if (signal?.aborted) throw new GatewayError({ ...CANCELLED, cause: signal.reason });
     // The gateway would reject the whole frame, with the other calls in it.
     if (typeof requestId !== 'string') throw new GatewayError(unsendable('request id', 'It is not a string.'));

@@ -3,7 +3,6 @@
 import type { Failure, Item, StreamRequest } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import type { FollowOptions } from './options.ts';
-import type { Target } from './pending-call.ts';
 
 /** With this many unread values, a reader takes no more until it has read them. */
 const BUFFER_MAX = 1_000;
@@ -14,7 +13,7 @@ export interface Source {
 }
 
 export class Reader implements AsyncIterableIterator<unknown> {
-  request: StreamRequest & Target;
+  request: StreamRequest<string>;
   source: Source;
   /** Whether values may have been lost, if the stream is opened again. */
   isRepeat = false;

@@ -6,7 +6,7 @@
  * for. If the gateway has lost it, the operations go to a new one.
  */
 
-import { type Frame, HEARTBEAT, type Message, type Receipt } from '../contract.ts';
+import type { Frame, Message, Receipt } from '../contract.ts';
 import { type Caller, type Callers, runHere, type Task } from './callers.ts';
 import { type Entry, markSent, Operations, operationOf } from './operations.ts';
 import type { ClientOptions } from './options.ts';
@@ -17,6 +17,7 @@ import { Socket } from './socket.ts';
 import {
   backoff,
   FORBIDDEN,
+  IDLE_MAX,
   lost,
   NOT_FOUND,
   noCredentials,
@@ -45,8 +46,6 @@ const FRAME_MAX = 2 ** 15;
 const RECEIPT_TIMEOUT = 10_000;
 /** When the user changes, the former user's calls have this long to get their answers. */
 const HANDOVER = 2_000;
-/** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
-const IDLE_MAX = 2.5 * HEARTBEAT;
 /** The backoff starts again after a response has lasted this long. A replaced one has as long to end. */
 const STABLE = 1_000;
 /** A tab without a slot keeps a response open for `hold` if it expects something, and otherwise polls. */

@@ -1,6 +1,6 @@
 /** Sends one request to the gateway, and finds out whether a failed one can have reached it. */
 
-import { type Failure, RPC_PATH, serializer } from '../contract.ts';
+import { type Failure, HEARTBEAT, RPC_PATH, serializer } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
 
@@ -18,6 +18,9 @@ export type Result =
 export const UNAUTHENTICATED = 'TROUPE_WEB_UNAUTHENTICATED';
 export const FORBIDDEN = 'TROUPE_WEB_FORBIDDEN';
 export const NOT_FOUND = 'TROUPE_WEB_NOT_FOUND';
+
+/** A connection that delivers nothing for this many milliseconds is dead, even if the socket does not notice. */
+export const IDLE_MAX: number = 2.5 * HEARTBEAT;
 
 /** Only Node.js reports that a connection was never made. */
 const NOT_CONNECTED = ['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT'];

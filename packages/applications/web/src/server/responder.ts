@@ -62,10 +62,11 @@ export class Responder {
     this.#quotas = quotas;
     this.#table = table;
     this.#arrivals = new Arrivals(this.#revocations, settings.prefix);
-    this.#streams = new Streams(host, table, limits, quotas.streams, this.#revocations);
     const reportsGaps = host.defaults.get('gatewayReportsGaps');
-    this.#exchanges = new Exchanges({ host, table, limits, calls, quotas, reportsGaps }, this.#revocations);
-    this.sockets = new Sockets(host, limits, this.#exchanges, (request) => this.#authenticate(request));
+    const surroundings = { host, table, limits, calls, quotas, revocations: this.#revocations, reportsGaps };
+    this.#streams = new Streams(surroundings);
+    this.#exchanges = new Exchanges(surroundings);
+    this.sockets = new Sockets(surroundings, this.#exchanges, (request) => this.#authenticate(request));
     this.#host = host;
     this.#settings = settings;
   }

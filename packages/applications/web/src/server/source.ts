@@ -5,7 +5,7 @@ import type { Logger } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Item, type StreamRequest, serializer } from '../contract.ts';
+import { type Item, serializer, type Target } from '../contract.ts';
 import { gap, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, type StreamRoute } from '../routes/route.ts';
 import { logFailure, mayRetry } from './failures.ts';
@@ -62,7 +62,7 @@ export function admitStream(
   log: Logger,
   route: StreamRoute,
   user: GatewayUser,
-  { group, name, key, input }: Pick<StreamRequest, 'group' | 'name' | 'key' | 'input'>,
+  { group, name, key, input }: Target<unknown>,
   depth: number,
 ): Promise<Admitted> {
   // Every reconnect is authorized, so a short outage of the application's database must not end the stream.

@@ -1,16 +1,15 @@
 /** The streams of plain routes and of release 0.3's client. They keep nothing between connections. */
 
-import type { ClientHost } from '@troupe/service-kit';
 import type { Failure, StreamRequest } from '../contract.ts';
 import { invalid, notFound, stopping, unauthenticated } from '../errors.ts';
-import type { Admitted, GatewayUser, RouteTable, StreamRoute } from '../routes/route.ts';
+import type { Admitted, GatewayUser, StreamRoute } from '../routes/route.ts';
+import type { Surroundings } from '../session/session.ts';
 import { failureOf } from './failures.ts';
 import { Feed } from './feed.ts';
 import { type Format, PLAIN, RPC } from './formats.ts';
 import type { Link } from './link.ts';
-import type { Limits } from './options.ts';
-import { type StreamQuota, tooManyStreams } from './quotas.ts';
-import type { Caller, Revocations } from './revocations.ts';
+import { tooManyStreams } from './quotas.ts';
+import type { Caller } from './revocations.ts';
 import { admitStream, readSource } from './source.ts';
 
 interface Stream {
@@ -21,25 +20,18 @@ interface Stream {
 
 export class Streams {
   isClosed = false;
-  readonly #host: ClientHost;
-  readonly #table: RouteTable;
-  readonly #limits: Limits;
+  readonly #surroundings: Surroundings;
   readonly #byUser = new Map<string, Set<Stream>>();
-  readonly #quota: StreamQuota;
-  readonly #revocations: Revocations;
 
-  constructor(host: ClientHost, table: RouteTable, limits: Limits, quota: StreamQuota, revocations: Revocations) {
-    this.#revocations = revocations;
-    this.#quota = quota;
-    this.#host = host;
-    this.#table = table;
-    this.#limits = limits;
+  constructor(surroundings: Surroundings) {
+    this.#surroundings = surroundings;
   }
 
   /** Opens streams on one connection. Each fails without affecting the others. */
   openAll(caller: Caller, requests: readonly StreamRequest[]): Link {
     if (!Array.isArray(requests) || !requests.every(isWellFormed)) throw invalid('Expected a list of streams.');
-    if (requests.length > this.#limits.streamsPerUser) throw tooManyStreams(this.#limits.streamsPerUser);
+    const { streamsPerUser } = this.#surroundings.limits;
+    if (requests.length > streamsPerUser) throw tooManyStreams(streamsPerUser);
     const feed = this.#newFeed(caller, RPC);
     for (const [index, request] of requests.entries()) {
       const stream = { feed, index, signal: feed.add(index) };
@@ -75,18 +67,19 @@ export class Streams {
   }
 
   #newFeed(caller: Caller, format: Format): Feed {
-    this.#revocations.mustBeCurrent(caller);
+    const { host, limits, revocations } = this.#surroundings;
+    revocations.mustBeCurrent(caller);
     if (this.isClosed) throw stopping();
-    return new Feed(this.#host, format, this.#limits.stallTimeout);
+    return new Feed(host, format, limits.stallTimeout);
   }
 
   #register({ id, expiresAt = Infinity }: GatewayUser, stream: Stream): void {
-    const release = this.#quota.take(id);
+    const { host, quotas } = this.#surroundings;
+    const release = quotas.streams.take(id);
     const own = this.#byUser.get(id) ?? new Set();
     this.#byUser.set(id, own.add(stream));
     const expire = (): void => stream.feed.fail(this.#failure(unauthenticated()));
-    const cancelExpiry =
-      expiresAt === Infinity ? undefined : this.#host.after(Math.max(0, expiresAt - this.#host.wall()), expire);
+    const cancelExpiry = expiresAt === Infinity ? undefined : host.after(Math.max(0, expiresAt - host.wall()), expire);
     stream.signal.addEventListener('abort', () => {
       cancelExpiry?.();
       release();
@@ -96,17 +89,18 @@ export class Streams {
   }
 
   async #admit(user: GatewayUser, stream: Stream, request: StreamRequest): Promise<[StreamRoute, Admitted]> {
+    const { host, table, limits } = this.#surroundings;
     this.#register(user, stream);
-    const route = this.#table.get(request.group)?.get(request.name);
+    const route = table.get(request.group)?.get(request.name);
     if (route === undefined || route.verb === 'ask' || route.verb !== request.verb) throw notFound();
-    return [route, await admitStream(this.#host.log, route, user, request, this.#limits.depth)];
+    return [route, await admitStream(host.log, route, user, request, limits.depth)];
   }
 
   async #run(stream: Stream, request: StreamRequest, admission: Promise<[StreamRoute, Admitted]>): Promise<void> {
     const { feed, index, signal } = stream;
     try {
       const [route, admitted] = await admission;
-      await readSource(this.#host, route, admitted, {
+      await readSource(this.#surroundings.host, route, admitted, {
         signal,
         cursor: request.cursor,
         reportsGaps: false,
@@ -119,7 +113,7 @@ export class Streams {
   }
 
   #failure(error: unknown, route = ''): Failure {
-    return failureOf(error, this.#host.log, route);
+    return failureOf(error, this.#surroundings.host.log, route);
   }
 }
 

@@ -7,7 +7,7 @@ import { invalid, notFound, stopping, tooDeep, unauthenticated, webError } from 
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
 import { Link } from '../server/link.ts';
-import type { Caller, Revocations } from '../server/revocations.ts';
+import type { Caller } from '../server/revocations.ts';
 import { admitStream, RETRY } from '../server/source.ts';
 import { Homes } from './homes.ts';
 import type { Admission, Surroundings } from './session.ts';
@@ -21,15 +21,13 @@ export const isSmallFrame = (bytes: number): boolean => bytes <= 4_096;
 
 export class Exchanges {
   readonly #sessions: Sessions;
-  readonly #revocations: Revocations;
   readonly #surroundings: Surroundings;
   readonly #homes: Homes;
   /** The open links: whether each is to a session of this gateway, and its user if it carries streams. */
   readonly #links = new Map<Link, { readonly isOwn: boolean; readonly reader: string | undefined }>();
   #isClosed = false;
 
-  constructor(surroundings: Surroundings, revocations: Revocations) {
-    this.#revocations = revocations;
+  constructor(surroundings: Surroundings) {
     this.#surroundings = surroundings;
     this.#sessions = new Sessions(surroundings);
     this.#homes = new Homes(surroundings.host, this.#sessions);
@@ -37,14 +35,14 @@ export class Exchanges {
 
   /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE */
   async open(caller: Caller, body: unknown, canUpgrade: boolean): Promise<Link> {
-    const { host, limits } = this.#surroundings;
+    const { host, limits, revocations } = this.#surroundings;
     const { user } = caller;
     const frame = frameOf(body);
     const { home: homeId = this.#homes.id } = frame;
     const home = await this.#homes.find(homeId);
     if (this.#isClosed) throw stopping();
-    this.#revocations.mustBeCurrent(caller);
-    const revokedAt = this.#revocations.lastOf(user.id);
+    revocations.mustBeCurrent(caller);
+    const revokedAt = revocations.lastOf(user.id);
     const isOwner = frame.owner === undefined || frame.owner === scopedId(user);
     const attached = isOwner ? await home?.attach(user.id, frame, `${this.#homes.id} ${revokedAt}`) : undefined;
     if (home === undefined || attached === undefined) {
@@ -72,7 +70,7 @@ export class Exchanges {
       limits.stallTimeout,
     );
     this.#links.set(link, { isOwn: own !== undefined, reader: hasStreams ? user.id : undefined });
-    if (hasStreams && this.#revocations.lastOf(user.id) > revokedAt) this.#fail(link, unauthenticated());
+    if (hasStreams && revocations.lastOf(user.id) > revokedAt) this.#fail(link, unauthenticated());
     if (this.#isClosed) this.#fail(link, stopping());
     for (const operation of unchecked)
       this.#check(home, address, user, operation).catch((error: unknown) =>

@@ -7,7 +7,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Failure, type Frame, HEARTBEAT, type Item, type Operation } from '../contract.ts';
+import { type Failure, type Frame, HEARTBEAT, type Item, type Operation, type Receipt } from '../contract.ts';
 import { gap, notFound, stopping, unauthenticated, webError } from '../errors.ts';
 import { withoutModule } from '../routes/actor.ts';
 import type { Admitted, CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
@@ -16,6 +16,7 @@ import { failureOf } from '../server/failures.ts';
 import type { Batch } from '../server/link.ts';
 import type { Limits } from '../server/options.ts';
 import type { Quotas } from '../server/quotas.ts';
+import type { Revocations } from '../server/revocations.ts';
 import { readSource, type Serialized, type Sink, serialize } from '../server/source.ts';
 import { type Call, Lane } from './lane.ts';
 import { Outbox, WINDOW } from './outbox.ts';
@@ -29,13 +30,14 @@ const RETRY_AFTER_MIN = threshold('web.session.retryAfterMin', 100, [50]);
 const ANY_GRANTOR = '*';
 const MUST_CONFIRM = { mustConfirm: true } as const;
 
-/** The parts of a gateway that its sessions share. */
+/** The parts of a gateway that its sessions, streams and sockets share. */
 export interface Surroundings {
   readonly host: ClientHost;
   readonly table: RouteTable;
   readonly limits: Limits;
   readonly calls: Calls;
   readonly quotas: Quotas;
+  readonly revocations: Revocations;
   /** Whether a handler's `follow` fails if it may have lost values, instead of starting again. */
   readonly reportsGaps: boolean;
 }
@@ -50,11 +52,8 @@ export type Admission =
     }
   | { readonly failure: Failure };
 
-export interface Attached {
+export interface Attached extends Pick<Receipt, 'accepted' | 'retryAfter' | 'window'> {
   readonly link: number;
-  readonly accepted: number;
-  readonly retryAfter: number | undefined;
-  readonly window: number;
   /** Release 0.4 does not report it. */
   readonly hasStreams?: boolean;
   /** The operations that wait for an `Admission`. */

@@ -2,16 +2,16 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { threshold } from '@troupe/protocol/internal';
-import type { ClientHost } from '@troupe/service-kit';
 import { type Message, SOCKET_AGE_MAX } from '../contract.ts';
 import { invalid, webError } from '../errors.ts';
 import type { GatewayUser } from '../routes/route.ts';
 import { parseJson } from '../server/body.ts';
 import { failureOf } from '../server/failures.ts';
 import type { Link } from '../server/link.ts';
-import type { GatewayRequest, Limits } from '../server/options.ts';
+import type { GatewayRequest } from '../server/options.ts';
 import type { Caller } from '../server/revocations.ts';
 import type { Exchanges } from './exchanges.ts';
+import type { Surroundings } from './session.ts';
 
 /** The part of a socket of `ws` that the gateway uses. */
 export interface WebSocket {
@@ -48,8 +48,7 @@ const CLOSE_TIMEOUT = 1_000;
 export class Sockets {
   /** Whether a server passes upgrades on. */
   isAvailable = false;
-  readonly #host: ClientHost;
-  readonly #limits: Limits;
+  readonly #surroundings: Surroundings;
   readonly #exchanges: Exchanges;
   readonly #authenticate: (request: GatewayRequest) => Promise<GatewayUser>;
   /** The upgrades that are on their way through the application's guards, by their `Sec-WebSocket-Key`. */
@@ -57,20 +56,18 @@ export class Sockets {
   readonly #connections = new Set<Connection>();
 
   constructor(
-    host: ClientHost,
-    limits: Limits,
+    surroundings: Surroundings,
     exchanges: Exchanges,
     authenticate: (request: GatewayRequest) => Promise<GatewayUser>,
   ) {
-    this.#host = host;
-    this.#limits = limits;
+    this.#surroundings = surroundings;
     this.#exchanges = exchanges;
     this.#authenticate = authenticate;
   }
 
   /** A frame is a string within a message, where escapes can double it. */
   get messageBytesMax(): number {
-    return 2 * this.#limits.bodyBytes + 1_024;
+    return 2 * this.#surroundings.limits.bodyBytes + 1_024;
   }
 
   /** Returns the function that forgets the upgrade. @param epoch The epoch of revocations at its arrival. */
@@ -102,7 +99,7 @@ export class Sockets {
 
   #serve(connection: Connection): void {
     const { socket } = connection;
-    const cancelTimer = this.#host.after(2 * SOCKET_AGE_MAX, () => this.#retire(connection));
+    const cancelTimer = this.#surroundings.host.after(2 * SOCKET_AGE_MAX, () => this.#retire(connection));
     this.#connections.add(connection);
     socket.on('error', () => socket.terminate());
     // Automatic answers would pile up for a peer that does not read.
@@ -129,8 +126,8 @@ export class Sockets {
     connection.socket.close();
     // A peer that does not answer would delay `server.close`, and the host's timers stop with its system.
     const terminate = (): void => connection.socket.terminate();
-    const cancelHook = this.#host.onEnd(terminate);
-    this.#host.after(CLOSE_TIMEOUT, () => {
+    const cancelHook = this.#surroundings.host.onEnd(terminate);
+    this.#surroundings.host.after(CLOSE_TIMEOUT, () => {
       cancelHook();
       terminate();
     });
@@ -151,12 +148,12 @@ export class Sockets {
   async *#messages(connection: Connection, text: string): AsyncGenerator<string> {
     let link: Link;
     try {
-      if (connection.isRetired || Buffer.byteLength(text) > this.#limits.bodyBytes)
+      if (connection.isRetired || Buffer.byteLength(text) > this.#surroundings.limits.bodyBytes)
         throw webError('TROUPE_WEB_UNAVAILABLE', 'The socket does not take this frame. Send it as a request.');
       const user = await this.#authenticate(connection.request);
       link = await this.#exchanges.open({ ...connection.caller, user }, parseJson(text), true);
     } catch (error) {
-      yield JSON.stringify({ error: failureOf(error, this.#host.log, 'session') } satisfies Message);
+      yield JSON.stringify({ error: failureOf(error, this.#surroundings.host.log, 'session') } satisfies Message);
       return;
     }
     connection.links.add(link);

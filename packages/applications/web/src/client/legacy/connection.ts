@@ -5,9 +5,9 @@
  * A route with the verb `stream` cannot resume, so it has a connection to itself.
  */
 
-import { decode, type Failure, HEARTBEAT, type Update } from '../../contract.ts';
+import { decode, type Failure, type Update } from '../../contract.ts';
 import type { Reader } from '../reader.ts';
-import { backoff, bodyOf, lost, type Result, UNAUTHENTICATED } from '../transport.ts';
+import { backoff, bodyOf, IDLE_MAX, lost, type Result, UNAUTHENTICATED } from '../transport.ts';
 
 /** How long changes to the set of streams are gathered, in milliseconds. */
 const GATHER = 10;
@@ -15,8 +15,6 @@ const GATHER = 10;
 const LIFETIME_MIN = 200;
 /** The backoff starts again after a request has lasted this long. */
 const STABLE = 1_000;
-/** A connection that delivers nothing for this long is dead, even if the socket does not notice. */
-const IDLE_MAX = 2.5 * HEARTBEAT;
 
 type Transport = (streams: unknown, signal: AbortSignal, isRejected: boolean) => Promise<Result>;
 
