@@ -10,8 +10,6 @@ const defined = new WeakMap<AnyWorkflow, { readonly entity: AnyEntityDefinition;
 
 /** Returns undefined for anything but a workflow. */
 export const entityOf = (workflow: AnyWorkflow): AnyEntityDefinition | undefined => defined.get(workflow)?.entity;
-export const retentionOption = (workflow: AnyWorkflow): number =>
-  defined.get(workflow)?.definition.retention ?? Infinity;
 export const optionsOf = (workflow: AnyWorkflow): Definition | undefined => defined.get(workflow)?.definition;
 
 /**

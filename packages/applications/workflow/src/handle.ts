@@ -16,7 +16,7 @@ import { type BeginOptions, limitsOf, type SendOptions } from './call-options.ts
 import { deleteRun } from './deletion.ts';
 import { nameOf, unknownWorkflow } from './errors.ts';
 import type { AnyWorkflow, Workflow } from './flow.ts';
-import { consistentPrefix, entriesOf, type HistoryEntry } from './history.ts';
+import { consistentPrefix, describeHistory, type HistoryEntry } from './history.ts';
 import { generationOf, readTurns } from './items.ts';
 import { BYTES_MAX, encode, mustBeId, mustBeName } from './limits.ts';
 import { type ListOptions, listRuns } from './listing.ts';
@@ -172,11 +172,7 @@ export class Workflows extends EntityServiceHandle {
       );
     const turns = await readTurns(range, (bytes) => this.#decode(bytes));
     if (turns.length === 0) throw notFound(this.#nameOf(workflow), id);
-    return entriesOf(consistentPrefix(turns)).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
-      ...entry,
-      ...(bytes && { value: this.#decode(bytes) }),
-      ...(entry.status === 'pending' && endedAt !== undefined && { status: 'abandoned' }),
-    }));
+    return describeHistory(consistentPrefix(turns), endedAt !== undefined, (bytes) => this.#decode(bytes));
   }
 
   /**

@@ -109,6 +109,8 @@ export interface Turn {
   decisions?: Decisions;
 }
 
+export type Decode = (bytes: Uint8Array) => unknown;
+
 /** Converts between the index of an operation and that of its compensation. */
 export const counterpart = (index: number): number => -1 - index;
 
@@ -140,6 +142,15 @@ export function consistentPrefix(turns: readonly Turn[]): readonly Turn[] {
     hasGap ||= decisions === undefined;
   }
   return turns;
+}
+
+/** Returns the history as users see it. */
+export function describeHistory(turns: readonly Turn[], hasEnded: boolean, decode: Decode): HistoryEntry[] {
+  return entriesOf(turns).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
+    ...entry,
+    ...(bytes && { value: decode(bytes) }),
+    ...(entry.status === 'pending' && hasEnded && { status: 'abandoned' }),
+  }));
 }
 
 /** Folds turns into operations, in the order in which they began. */

@@ -5,7 +5,7 @@
 
 import type { EntityItems, RangeOptions } from '@troupe/entity';
 import { encodeValue } from '@troupe/entity/extension';
-import { bytesOf, type Decisions, type Turn } from './history.ts';
+import { bytesOf, type Decisions, type Decode, type Turn } from './history.ts';
 
 export const PART_BYTES = 1_000_000;
 const PARTS_MAX = 6;
@@ -31,7 +31,8 @@ export const turnRange = (generation: number | undefined, after: string | undefi
 
 /** Returns the items after a key. */
 type Range = (after?: string) => ReturnType<EntityItems['range']>;
-type Decode = (bytes: Uint8Array) => unknown;
+/** Yields the encoded items whose keys have a prefix, in order. */
+export type StoredItems = (prefix: string) => AsyncIterable<readonly [key: string, value: Uint8Array]>;
 
 /** @param size An upper estimate of the value's size. */
 export function putValue(items: EntityItems, key: string, value: unknown, size: number): void {
@@ -44,6 +45,19 @@ export function putValue(items: EntityItems, key: string, value: unknown, size: 
 export function deleteValue(items: EntityItems, key: string): void {
   items.delete(key);
   for (let part = 0; part < PARTS_MAX; part++) items.delete(`${key}!${part}`);
+}
+
+/** Returns a range of a store that is open for reading. A history is limited in size, so one page holds it. */
+export function storedRange(items: StoredItems, prefix: string, before: string, decode: Decode): Range {
+  return async (after) => {
+    const page: [string, unknown][] = [];
+    if (after !== undefined) return page;
+    for await (const [key, bytes] of items(prefix)) {
+      if (key >= before) break;
+      page.push([key, decode(bytes)]);
+    }
+    return page;
+  };
 }
 
 /** Reads all values of a range. */

@@ -7,7 +7,7 @@ import { storeError, unknownWorkflow } from './errors.ts';
 import { Execution } from './execution/execution.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { counterpart, entriesOf, type RunError, type Turn } from './history.ts';
-import { prefixOf, readTurns } from './items.ts';
+import { prefixOf, readTurns, type StoredItems, storedRange } from './items.ts';
 import { releasedRules } from './legacy/released-rules.ts';
 import { isUnexpected } from './options.ts';
 import { identityOf, type RunState } from './run-state.ts';
@@ -16,8 +16,7 @@ import { identityOf, type RunState } from './run-state.ts';
 export interface StoredRun {
   readonly id: string;
   readonly state: RunState;
-  /** Yields the encoded items whose keys have a prefix, in order. */
-  items(prefix: string): AsyncIterable<readonly [key: string, value: Uint8Array]>;
+  readonly items: StoredItems;
 }
 
 /** What new code would do to a run. It is a warning if the deployment alone does not cause it. */
@@ -35,8 +34,7 @@ export async function tryRun(
 ): Promise<RunFinding | undefined> {
   // The run is continuing as new, and its history is never replayed again.
   if (state.next !== undefined) return undefined;
-  const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, 'workflow', bytes);
-  const turns = await turnsOf(state, items, decode);
+  const turns = await turnsOf(kernel, state, items);
   const rules = state.rules ?? releasedRules(state);
   const ignore = (): void => {};
   const execution = new Execution(workflow, {
@@ -44,9 +42,7 @@ export async function tryRun(
     generation: state.generation ?? 0,
     identity: identityOf(workflow.name, id, state),
     rules,
-    turns: kernel.host.turns,
-    decode,
-    random: () => kernel.host.choose('random', 2 ** 30) / 2 ** 30,
+    kernel,
     mustRun(child) {
       if (!workflows.some(({ name }) => name === child?.name)) throw unknownWorkflow(String(child?.name));
     },
@@ -74,18 +70,10 @@ export async function tryRun(
   return uncompensated && { ...found('park, if it had to be undone,', uncompensated), level: 'warning' };
 }
 
-async function turnsOf(
-  state: RunState,
-  items: StoredRun['items'],
-  decode: (bytes: Uint8Array) => unknown,
-): Promise<Turn[]> {
+async function turnsOf(kernel: BareKernel, state: RunState, items: StoredItems): Promise<Turn[]> {
+  const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, 'workflow', bytes);
   const prefix = prefixOf(state.generation);
-  const values: [string, unknown][] = [];
-  for await (const [key, bytes] of items(prefix)) {
-    if (key >= `${prefix}:`) break;
-    values.push([key, decode(bytes)]);
-  }
-  return await readTurns(async (after) => (after === undefined ? values : []), decode);
+  return await readTurns(storedRange(items, prefix, `${prefix}:`, decode), decode);
 }
 
 /** Finds an operation that has not been undone, and whose recorded compensation the code no longer has. */

@@ -4,7 +4,7 @@ import { type BareKernel, EntityAddress } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
 import type { StepId } from '@troupe/entity/internal';
 import { nameOf, restoreError, restoreThrown, workflowError } from './errors.ts';
-import type { HistoryEntry, Outcome, RunError } from './history.ts';
+import type { Decode, HistoryEntry, Outcome, RunError } from './history.ts';
 import type { RunRules } from './run-rules.ts';
 
 /** `running` runs have a step to do, and `waiting` runs only a timer, an event, a child or a slot. The last four are final. */
@@ -196,6 +196,8 @@ export interface Renewal extends Pick<AttemptReport, 'index' | 'failures' | 'gen
   readonly hasSurvived?: boolean;
 }
 
+export type ChildOutcome = Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly hasLargeOutput?: true | undefined };
+
 export interface RunProtocol {
   begin(message: {
     readonly input: Uint8Array;
@@ -216,9 +218,7 @@ export interface RunProtocol {
   applyRetention(): number;
   report(report: AttemptReport): void;
   admit(message: { readonly index: number; readonly isAlone: boolean }): void;
-  childEnded(
-    message: Pick<Outcome, 'value' | 'error' | 'thrown'> & { readonly parent: Parent; readonly hasLargeOutput?: true },
-  ): void;
+  childEnded(message: ChildOutcome & { readonly parent: Parent }): void;
   checkpoint(report: AttemptReport): void;
   /** Renews the lease of an attempt on a former owner, or ends it. Returns whether the attempt may continue. */
   renew(renewal: Renewal): boolean;
@@ -331,12 +331,7 @@ export const notFound = (workflow: string, id: string): Error =>
   );
 
 /** Returns the error for the callers of a run that is parked, or has ended without an output. */
-export function failureOf(
-  workflow: string,
-  id: string,
-  { status, parked, ending }: RunState,
-  decode: (bytes: Uint8Array) => unknown,
-): Error {
+export function failureOf(workflow: string, id: string, { status, parked, ending }: RunState, decode: Decode): Error {
   const [name, data, cause] = [nameOf(workflow, id), { workflow, id }, (parked ?? ending?.error) as RunError];
   if (status === 'cancelled') return workflowError('TROUPE_WORKFLOW_CANCELLED', `${name} was cancelled.`, data);
   if (status === 'terminated') return workflowError('TROUPE_WORKFLOW_TERMINATED', `${name} was terminated.`, data);

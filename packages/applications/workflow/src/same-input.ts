@@ -3,7 +3,7 @@
 import type { RepeatChecks, StoredEntity } from '@troupe/entity/internal';
 import { isSameInput } from '@troupe/service-kit/internal';
 import { nameOf, workflowError } from './errors.ts';
-import { payloadOf, type Turn } from './history.ts';
+import { type Decode, payloadOf, type Turn } from './history.ts';
 import { INPUT_KEY, readValues, turnKey } from './items.ts';
 import { encode } from './limits.ts';
 import type { RunState } from './run-state.ts';
@@ -13,8 +13,6 @@ interface Start {
   readonly id: string;
   readonly input: Uint8Array;
 }
-
-type Decode = (bytes: Uint8Array) => unknown;
 
 /** Returns the checks of a `begin` for which no host is running. */
 export const repeatChecks = (start: Start, decode: Decode): RepeatChecks => ({

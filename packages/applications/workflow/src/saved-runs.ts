@@ -1,8 +1,8 @@
 /** Decodes the runs of a store that is open for reading. */
 
 import { decodeSaved, type SavedQuery, type StoreReader, savedEntities } from '@troupe/entity/internal';
-import { entriesOf, type HistoryEntry } from './history.ts';
-import { OUTPUT_KEY, prefixOf, readTurns, readValues } from './items.ts';
+import { describeHistory, type HistoryEntry } from './history.ts';
+import { OUTPUT_KEY, prefixOf, readTurns, readValues, type StoredItems, storedRange } from './items.ts';
 import { describeRun, type RunInfo, type RunState, type RunStatus, typeOf } from './run-state.ts';
 
 /** A run as it is stored. */
@@ -20,16 +20,8 @@ export async function* savedRuns(
     const { definition, key } = saved;
     const state = saved.state as RunState;
     if (!state.turns || state.status !== (query.status ?? state.status)) continue;
-    /** A history is limited in size, so one page holds it. */
-    const range = (prefix: string, before: string) => async (after?: string) => {
-      const items: [string, unknown][] = [];
-      if (after !== undefined) return items;
-      for await (const [item, bytes] of reader.items({ type: typeOf(definition), key }, prefix)) {
-        if (item >= before) break;
-        items.push([item, decodeSaved(bytes)]);
-      }
-      return items;
-    };
+    const items: StoredItems = (prefix) => reader.items({ type: typeOf(definition), key }, prefix);
+    const range = (prefix: string, before: string) => storedRange(items, prefix, before, decodeSaved);
     const [large] = state.hasLargeOutput ? await readValues(range(OUTPUT_KEY, `${OUTPUT_KEY}~`), decodeSaved) : [];
     const output = (large?.[1] as Uint8Array | undefined) ?? state.output;
     yield {
@@ -38,11 +30,7 @@ export async function* savedRuns(
       async history() {
         const prefix = prefixOf(state.generation);
         const turns = await readTurns(range(prefix, `${prefix}:`), decodeSaved);
-        return entriesOf(turns).map(({ index: _index, needsCompensation: _needs, bytes, ...entry }) => ({
-          ...entry,
-          ...(bytes && { value: decodeSaved(bytes) }),
-          ...(entry.status === 'pending' && state.endedAt !== undefined && { status: 'abandoned' }),
-        }));
+        return describeHistory(turns, state.endedAt !== undefined, decodeSaved);
       },
     };
   }

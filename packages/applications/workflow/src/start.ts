@@ -7,7 +7,7 @@ import { describeNamespace, kernelOf, startNamespace } from '@troupe/entity/exte
 import { classifyStates, type Part } from '@troupe/entity/internal';
 import { attachService, type ClientOwner, PLACEMENT_OPTIONS, serviceName } from '@troupe/service-kit';
 import { applyLimits } from './changed-limits.ts';
-import { entityOf, optionsOf, retentionOption } from './define-workflow.ts';
+import { entityOf, optionsOf } from './define-workflow.ts';
 import { workflowError } from './errors.ts';
 import type { AnyWorkflow } from './flow.ts';
 import { Workflows } from './handle.ts';
@@ -69,11 +69,9 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
     open(lifetime) {
       const handle = new Workflows(lifetime, names);
       monitorWorkflows(lifetime, handle);
-      for (const each of workflows) checkRetention(lifetime, each.name, retentionOption(each));
-      applyLimits(
-        lifetime,
-        workflows.flatMap((each) => optionsOf(each) ?? []),
-      );
+      const definitions = workflows.flatMap((each) => optionsOf(each) ?? []);
+      for (const { name, retention } of definitions) checkRetention(lifetime, name, retention);
+      applyLimits(lifetime, definitions);
       const kernel = kernelOf(lifetime.host.owner);
       kernel.use(LeaseKeeper);
       classifyStates(kernel, 'workflow', ({ endedAt }: RunState) => (endedAt === undefined ? 'work' : 'data'));

@@ -5,19 +5,18 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
+import { decodeOn } from '@troupe/entity/extension';
 import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { containRejections, type RejectionOwner, rejectionOwner } from '@troupe/service-kit/internal';
 import { AWAITS_OTHER, restoreThrown, storeError, workflowError } from '../errors.ts';
 import type { AnyWorkflow } from '../flow.ts';
 import type { Command, Decisions, Input, Outcome, RunError, Turn } from '../history.ts';
-import { LentEvents } from '../legacy/lent-events.ts';
 import { TurnMarks } from '../legacy/turn-marks.ts';
 import { mustBeName } from '../limits.ts';
 import type { RunRules } from '../run-rules.ts';
 import { flowOf } from './calls.ts';
-import { type Action, type Operation, Operations, type Owner } from './operations.ts';
-import { OrderedEvents } from './ordered-events.ts';
+import { type Action, type Operation, Operations } from './operations.ts';
 
 /** What an execution needs from its run. */
 export interface Surroundings extends RejectionOwner {
@@ -26,9 +25,7 @@ export interface Surroundings extends RejectionOwner {
   /** Distinguishes the run from every other, also from one with the same id. */
   readonly identity: string;
   readonly rules: RunRules;
-  readonly turns: BareKernel['host']['turns'];
-  decode(bytes: Uint8Array): unknown;
-  random(): number;
+  readonly kernel: BareKernel;
   /** @throws TROUPE_WORKFLOW_UNKNOWN */
   mustRun(workflow: AnyWorkflow): void;
   /** Called when `problem` is set between turns. */
@@ -43,10 +40,12 @@ export type End = { readonly value: unknown } | { readonly error: unknown } | { 
 /** A replay lets the event loop run after this many turns. */
 const REPLAY_SLICE = threshold('workflow.execution.replaySlice', 512, [1, 2, 5]);
 const CAUSES_MAX = 4;
+const RANDOM_STEPS = 2 ** 30;
 
-export class Execution implements Owner, RejectionOwner {
+export class Execution implements RejectionOwner {
   readonly surroundings: Surroundings;
   readonly operations: Operations;
+  /** Present in a run under earlier rules. */
   readonly marks: TurnMarks | undefined;
   /** The number of turns that the function has been given. */
   turns = 0;
@@ -71,10 +70,8 @@ export class Execution implements Owner, RejectionOwner {
   constructor(workflow: AnyWorkflow, surroundings: Surroundings) {
     this.workflow = workflow;
     this.surroundings = surroundings;
-    const marks = (this.marks = surroundings.rules.events === 'ordered' ? undefined : new TurnMarks());
-    this.operations = new Operations(this, (operations) =>
-      marks === undefined ? new OrderedEvents(operations) : new LentEvents(operations, marks, surroundings),
-    );
+    this.marks = surroundings.rules.events === 'ordered' ? undefined : new TurnMarks();
+    this.operations = new Operations(this);
   }
 
   /** How the function has ended. Unless it threw, its detached children begin first, even if it did not await them. */
@@ -84,6 +81,7 @@ export class Execution implements Owner, RejectionOwner {
     return operations.open.values().some(({ command }) => command.isDetached) ? undefined : result;
   }
 
+  /** Whether the calling code is the function, within a turn. */
   get isInTurn(): boolean {
     return this.turn !== undefined && !isInStep();
   }
@@ -101,7 +99,7 @@ export class Execution implements Owner, RejectionOwner {
 
   /** Repeats a recorded turn, and returns the function's decisions unless the turn was annulled. */
   async replay(turn: Turn): Promise<Decisions | undefined> {
-    const { turns } = this.surroundings;
+    const { turns } = this.surroundings.kernel.host;
     const { commands = [], versions = [], at = turn.at, isVoid } = turn.decisions ?? {};
     if (isVoid) return void this.turns++;
     for (const [name, version] of versions) this.recordedVersions.set(name, version);
@@ -169,7 +167,7 @@ export class Execution implements Owner, RejectionOwner {
   }
 
   random(): number {
-    const number = this.recorded?.number ?? this.surroundings.random();
+    const number = this.recorded?.number ?? this.surroundings.kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS;
     void this.schedule({ kind: 'random', name: '', number }, {});
     return number;
   }
@@ -200,12 +198,13 @@ export class Execution implements Owner, RejectionOwner {
     this.result ??= { next };
   }
 
+  /** Decides whether a sleep has ended while it was withdrawn. */
   hasExpired({ index, dueAt }: Operation): boolean {
     return this.isReplaying ? this.turn?.decisions?.received?.includes(index) === true : dueAt <= this.arrivedAt;
   }
 
   decode(bytes: Uint8Array): unknown {
-    return this.surroundings.decode(bytes);
+    return decodeOn(this.surroundings.kernel, 'workflow', bytes);
   }
 
   onUnhandled(reason: unknown): void {
@@ -220,7 +219,7 @@ export class Execution implements Owner, RejectionOwner {
   /** Lets the function run, and gives it one buffered event whenever it can make no more progress. */
   private async untilBlocked(): Promise<void> {
     for (;;) {
-      await new Promise<void>((resolve) => this.surroundings.turns.later(resolve));
+      await new Promise<void>((resolve) => this.surroundings.kernel.host.turns.later(resolve));
       if (!this.hasEvent) return;
       containRejections(this, () => this.guarded(() => this.operations.deliverEvent()));
     }

@@ -6,11 +6,12 @@
 import type { WorkPolicy } from '@troupe/service-kit/internal';
 import type { StepAttempt, UndoOptions } from '../flow.ts';
 import type { Command, Decisions } from '../history.ts';
-import { handlesEvent } from '../legacy/lent-events.ts';
-import type { TurnMarks } from '../legacy/turn-marks.ts';
+import { handlesEvent, LentEvents } from '../legacy/lent-events.ts';
 import { PENDING_MAX } from '../limits.ts';
+import type { Execution } from './execution.ts';
 import { FlowPromise, type Source } from './flow-promise.ts';
 import { type Arrival, compareArrivals, type Event, type Inbox } from './inbox.ts';
+import { OrderedEvents } from './ordered-events.ts';
 import { RaceHazards } from './race-hazards.ts';
 
 /** The parts of an operation that are not stored, and come from the current code. */
@@ -23,18 +24,6 @@ export interface Action {
   /** The delay of a sleep, or the timeout of a wait. */
   readonly delay?: number;
   readonly childInput?: Uint8Array;
-}
-
-/** What the operations need from their execution. */
-export interface Owner {
-  /** Whether the calling code is the function, within a turn. */
-  readonly isInTurn: boolean;
-  readonly time: number;
-  decode(bytes: Uint8Array): unknown;
-  /** Present in a run under earlier rules. */
-  readonly marks: TurnMarks | undefined;
-  /** Decides whether a sleep has ended while it was withdrawn. */
-  hasExpired(sleep: Operation): boolean;
 }
 
 export const isTimed = ({ kind }: { readonly kind: string }): boolean => kind === 'sleep' || kind === 'wait';
@@ -99,16 +88,17 @@ export class Operations {
   /** Those that have neither ended nor been withdrawn. */
   readonly open = new Set<Operation>();
   readonly inbox: Inbox;
-  readonly owner: Owner;
+  readonly owner: Execution;
   readonly hazards: RaceHazards = new RaceHazards();
   /** The calls of `flow.race` with a member that has ended, and another whose earlier event is yet to be delivered. */
   private readonly postponed = new Set<() => void>();
   /** Those whose state the function has changed in this turn. */
   private readonly changed = new Set<Operation>();
 
-  constructor(owner: Owner, inboxOf: (operations: Operations) => Inbox) {
+  constructor(owner: Execution) {
     this.owner = owner;
-    this.inbox = inboxOf(this);
+    this.inbox =
+      owner.marks === undefined ? new OrderedEvents(this) : new LentEvents(this, owner.marks, owner.surroundings);
   }
 
   /** @throws TROUPE_WORKFLOW_WAIT_DUPLICATE */

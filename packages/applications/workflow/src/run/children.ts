@@ -1,11 +1,12 @@
 /** The messages between a run and its children. */
 
-import { hasOutboxRoom, tellReliably } from '@troupe/entity/extension';
+import type { EntityContext } from '@troupe/entity';
+import { hasOutboxRoom, kernelOf, tellReliably } from '@troupe/entity/extension';
 import { isTroupeError } from '@troupe/protocol';
 import { storeError } from '../errors.ts';
 import type { Execution } from '../execution/execution.ts';
 import { encodeThrown } from '../limits.ts';
-import { failureOf, type Parent, type Pending, runRef } from '../run-state.ts';
+import { type ChildOutcome, failureOf, type Parent, type Pending, runRef } from '../run-state.ts';
 import { slotsForChild } from '../slots.ts';
 import type { Run } from './run.ts';
 
@@ -44,18 +45,18 @@ export function endChildren(
 
 /** Tells the parent how this run has ended. */
 export function notifyParent(run: Run): void {
-  const { state, ctx, kernel, definition } = run;
+  const { state, ctx, definition } = run;
   const { parent, output: value, hasLargeOutput, status } = state;
   if (parent === undefined) return;
   const error =
     status === 'completed' ? undefined : failureOf(definition.name, ctx.key, state, (bytes) => run.decode(bytes));
   const failure = error && { error: storeError(error), thrown: encodeThrown(error) };
-  tellReliably(ctx, runRef(kernel, parent.workflow, parent.id), 'childEnded', {
-    parent,
-    value,
-    hasLargeOutput,
-    ...failure,
-  });
+  answer(ctx, parent, { value, hasLargeOutput, ...failure });
+}
+
+/** Ends the operation of a parent that waits for the run of `ctx`. */
+export function answer(ctx: EntityContext, parent: Parent, outcome: ChildOutcome): void {
+  tellReliably(ctx, runRef(kernelOf(ctx), parent.workflow, parent.id), 'childEnded', { parent, ...outcome });
 }
 
 /** Ends a child whose output was too large for its message. */

@@ -3,17 +3,18 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Defaults } from '@troupe/actors/internal';
 import type { AnyEntityDefinition, EntityContext } from '@troupe/entity';
-import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries, tellReliably } from '@troupe/entity/extension';
+import { decodeOn, defineEntityIn, isStopping, kernelOf, messageRetries } from '@troupe/entity/extension';
 import { forward, handlesMessage, hasUnsentMessages, type StepId } from '@troupe/entity/internal';
 import { AWAITS_OTHER, nameOf, storeError, workflowError } from '../errors.ts';
 import { bytesOf } from '../history.ts';
 import { checkpointKey, OUTPUT_KEY, readValues, turnRange } from '../items.ts';
 import { encode } from '../limits.ts';
 import type { Definition } from '../options.ts';
-import { hasOutcome, mayRepeat, notFound, type Parent, type RunProtocol, type RunState, runRef } from '../run-state.ts';
+import { hasOutcome, mayRepeat, notFound, type Parent, type RunProtocol, type RunState } from '../run-state.ts';
 import { idConflict, mustHaveInput } from '../same-input.ts';
 import { reportToSchedule } from '../schedules.ts';
 import { acquireNext, releaseSlot, startOrder } from '../slots.ts';
+import { answer } from './children.ts';
 import { sweep } from './continuation.ts';
 import { awaitsFetch, beginNextRun, reportUnreadOfTerminated, retentionOf } from './ending.ts';
 import { Run } from './run.ts';
@@ -220,10 +221,6 @@ const decoderOf = (ctx: Context) => (bytes: Uint8Array) => decodeOn(kernelOf(ctx
 function reject(ctx: Context, err: Error): void {
   if (!handlesMessage(ctx)) throw err;
   ctx.log.warn({ err }, 'a message to a run was dropped');
-}
-
-function answer(ctx: Context, parent: Parent, outcome: Omit<Payload<'childEnded'>, 'parent'>): void {
-  tellReliably(ctx, runRef(kernelOf(ctx), parent.workflow, parent.id), 'childEnded', { parent, ...outcome });
 }
 
 function begin(run: Run, { input, parent, heldAbove, isDetached, schedule }: Payload<'begin'>): void {

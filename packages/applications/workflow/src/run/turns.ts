@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { Defaults } from '@troupe/actors/internal';
-import { decodeOn, serviceOf } from '@troupe/entity/extension';
+import { serviceOf } from '@troupe/entity/extension';
 import { assertDefined } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { storeError, unknownWorkflow, workflowError } from '../errors.ts';
@@ -27,7 +27,6 @@ const TURNS_MAX = threshold('workflow.turns.turnsMax', 512, [1, 2, 5]);
 const LATE_AFTER = 1_000;
 /** The decisions of a turn that has been annulled. */
 const VOID: Decisions = { commands: [], isVoid: true };
-const RANDOM_STEPS = 2 ** 30;
 const CAUGHT =
   "a retry does not repeat a step whose error the function has caught: to repeat it, rethrow that error or make it the new error's cause";
 const ACTED_ON =
@@ -50,9 +49,7 @@ function newExecution({ kernel, ctx, state, definition, rules }: Run): Execution
     generation: state.generation ?? 0,
     identity: identityOf(definition.name, id, state),
     rules,
-    turns: kernel.host.turns,
-    decode: (bytes) => decodeOn(kernel, 'workflow', bytes),
-    random: () => kernel.host.choose('random', RANDOM_STEPS) / RANDOM_STEPS,
+    kernel,
     mustRun(child) {
       if (!types.has(typeOf(child?.name))) throw unknownWorkflow(String(child?.name));
     },
