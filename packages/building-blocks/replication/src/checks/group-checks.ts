@@ -3,9 +3,13 @@ import {
   addCheck,
   checkRequestOptions,
   createError,
+  type GroupView,
+  groupFindings,
   type Lifetime,
   type ReplicaComparison,
   type RequestOptions,
+  type StorageOption,
+  watchStoreSize,
 } from '@troupe/service-kit';
 import { Admission } from './admission.ts';
 import { askCheck, type CheckedMember } from './check-messages.ts';
@@ -51,6 +55,20 @@ export class GroupChecks {
       });
       return { parts: (await Promise.all(lists)).flat() };
     });
+  }
+
+  /**
+   * Like `monitor`, and also reports the size of the stores and the health of the group.
+   *
+   * @param process this process's member, if it is not named after the process
+   */
+  monitorGroup(storage: StorageOption, view: (timeout: number) => Promise<GroupView>, process?: string): void {
+    const { host, name } = this.#lifetime;
+    this.monitor();
+    watchStoreSize(this.#lifetime, this.#protocol, storage);
+    addCheck(this.#lifetime, this.#protocol, async ({ timeout }) =>
+      groupFindings({ name, host: { process: process ?? host.process } }, this.#protocol, await view(timeout)),
+    );
   }
 
   /** @param status lists all members, including those that the handle has not found */

@@ -1,16 +1,7 @@
 /** The health and metrics of a Paxos group that this process has started. */
 
 import type { NodeId } from '@troupe/protocol';
-import {
-  addCheck,
-  countLeaderChanges,
-  type GroupView,
-  groupFindings,
-  type Lifetime,
-  membersIn,
-  type StorageOption,
-  watchStoreSize,
-} from '@troupe/service-kit';
+import { countLeaderChanges, type GroupView, type Lifetime, membersIn, type StorageOption } from '@troupe/service-kit';
 import { type Progress, recordOf, trackProgress } from '@troupe/service-kit/internal';
 import type { PaxosStatus } from '../index.ts';
 import type { PaxosHandle } from './handle.ts';
@@ -30,8 +21,6 @@ export function monitorGroup(
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'paxos');
   handle.watch(({ indication }) => onLeader(indication.leader, indication.ballot));
-  handle.checks.monitor();
-  watchStoreSize(lifetime, 'paxos', storage);
   const track = trackProgress(lifetime.host, async (id, timeout) =>
     progressOf(await handle.statusOf(id as NodeId, timeout)),
   );
@@ -50,9 +39,7 @@ export function monitorGroup(
     const members = await track(views, { found, goal: leader?.chosen, deadline });
     return { isClustered, members, quorum, leader: leader?.self ?? null };
   };
-  addCheck(lifetime, 'paxos', async ({ timeout }) =>
-    groupFindings(lifetime, 'paxos', await recordOf(lifetime).complete(view(timeout), timeout)),
-  );
+  handle.checks.monitorGroup(storage, (timeout) => recordOf(lifetime).complete(view(timeout), timeout));
 }
 
 const progressOf = ({ chosen, writes, leader }: PaxosStatus): Progress => ({

@@ -1,16 +1,7 @@
 /** The health and metrics of a PBFT group that this process has started. They rest on the replicas' unverified reports. */
 
 import type { NodeId } from '@troupe/protocol';
-import {
-  addCheck,
-  countLeaderChanges,
-  type GroupView,
-  groupFindings,
-  type Lifetime,
-  membersIn,
-  type StorageOption,
-  watchStoreSize,
-} from '@troupe/service-kit';
+import { countLeaderChanges, type GroupView, type Lifetime, membersIn, type StorageOption } from '@troupe/service-kit';
 import { type Progress, recordOf, trackProgress } from '@troupe/service-kit/internal';
 import type { PbftStatus } from '../index.ts';
 import type { PbftHandle } from './handle.ts';
@@ -32,14 +23,12 @@ interface Group {
 export function monitorGroup(
   lifetime: Lifetime,
   handle: Pick<PbftHandle<never, never, unknown, unknown>, 'status' | 'statusOf' | 'watch' | 'checks'>,
-  { isClustered, storage, quorum, faults, self: process = lifetime.host.process }: Group,
+  { isClustered, storage, quorum, faults, self: ownReplica }: Group,
 ): void {
   const onLeader = countLeaderChanges(lifetime, 'pbft');
   // Every later view is a change.
   onLeader('', 0);
   handle.watch(({ indication }) => indication.kind === 'view-changed' && onLeader(indication.primary, indication.view));
-  handle.checks.monitor();
-  watchStoreSize(lifetime, 'pbft', storage);
   const track = trackProgress(lifetime.host, async (id, timeout) =>
     progressOf(await handle.statusOf(id as NodeId, timeout)),
   );
@@ -63,6 +52,7 @@ export function monitorGroup(
       answers.filter(({ missingSealVotes }) => missingSealVotes === 0).length > faults ? SEALED : undefined;
     return { isClustered, members, quorum, leader: primary?.self ?? null, problem };
   };
+  handle.checks.monitorGroup(storage, (timeout) => recordOf(lifetime).complete(view(timeout), timeout), ownReplica);
   recordOf(lifetime).watchCatchUp(async () => {
     const { members, leader } = await view(CATCH_UP_TIMEOUT);
     if (leader === null) return [];
@@ -70,13 +60,6 @@ export function monitorGroup(
       !isCatchingUp && (lag === 0 || isBehind === false) ? [id] : [],
     );
   });
-  addCheck(lifetime, 'pbft', async ({ timeout }) =>
-    groupFindings(
-      { name: lifetime.name, host: { process } },
-      'pbft',
-      await recordOf(lifetime).complete(view(timeout), timeout),
-    ),
-  );
 }
 
 const progressOf = ({ lastExecuted, writes, mode }: PbftStatus): Progress => ({

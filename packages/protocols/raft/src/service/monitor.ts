@@ -1,15 +1,12 @@
 /** The health and metrics of a Raft group that this process has started. */
 import type { NodeId } from '@troupe/protocol';
 import {
-  addCheck,
   catchesUp,
   countLeaderChanges,
   type GroupView,
-  groupFindings,
   type Lifetime,
   type MemberView,
   type StorageOption,
-  watchStoreSize,
 } from '@troupe/service-kit';
 import { membersBehind } from '@troupe/service-kit/internal';
 import { membersOf, type RaftStatus } from '../index.ts';
@@ -31,8 +28,6 @@ export function monitorGroup(
   handle.watch(
     ({ indication }) => indication.kind === 'leader-changed' && onLeader(indication.leader, indication.term),
   );
-  handle.checks.monitor();
-  watchStoreSize(lifetime, 'raft', storage);
   const { host } = lifetime;
   let earlierGoal = Number.POSITIVE_INFINITY;
   const inspect = async (timeout: number): Promise<GroupView> => {
@@ -51,9 +46,7 @@ export function monitorGroup(
     }
     return { isClustered, mustSurviveLoss: true, ...viewOf(statuses, behind, isCatchingUp) };
   };
-  addCheck(lifetime, 'raft', async ({ timeout }) =>
-    groupFindings(lifetime, 'raft', await handle.roster.record.complete(inspect(timeout), timeout)),
-  );
+  handle.checks.monitorGroup(storage, (timeout) => handle.roster.record.complete(inspect(timeout), timeout));
 }
 
 const answersIn = (statuses: Statuses): RaftStatus[] =>
