@@ -8,7 +8,6 @@ import {
   GroupHandle,
   machineBackup,
   type Proposer,
-  type ProposerOptions,
   pollAnswers,
   type Reader,
   KeyValueStore as SharedKeyValueStore,
@@ -16,7 +15,6 @@ import {
 import { GroupChecks } from '@troupe/replication/internal';
 import {
   type BackupSource,
-  type ClientHost,
   checkRequestOptions,
   type Lifetime,
   memberStatuses,
@@ -28,6 +26,7 @@ import {
 } from '@troupe/service-kit';
 import type { KeyValueAnswer, KeyValueCommand, KeyValueQuery, KeyValueResult } from '@troupe/state-machine';
 import type { PaxosReply, PaxosRequest, PaxosStatus, Slot } from '../index.ts';
+import type { PaxosDefinition } from './define-paxos.ts';
 import { clientErrors, paxosError } from './errors.ts';
 import type { PaxosEvent } from './listener.ts';
 import type { MemberRef } from './member-storage.ts';
@@ -47,11 +46,8 @@ export interface HandleParts {
   readonly lifetime: Lifetime;
   readonly refs: Map<NodeId, MemberRef>;
   readonly events: GroupEvents<PaxosEvent>;
-  readonly client: ProposerOptions;
-  /** The version of the machine. */
-  readonly version: string;
   /** All members. `attach` learns them from a member's status. */
-  readonly nodes: readonly NodeId[] | undefined;
+  readonly nodes?: readonly NodeId[];
 }
 
 /**
@@ -61,11 +57,10 @@ export interface HandleParts {
 export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<PaxosStatus> {
   /** The length of one tick of log time. */
   readonly tickMilliseconds = 1;
-  readonly #host: ClientHost;
+  readonly #lifetime: Lifetime;
   readonly #members: Members;
   readonly #events: GroupEvents<PaxosEvent>;
   readonly #version: string;
-  #isClosed = false;
   /** A backup must work on full disks, so it does not settle unknown outcomes first. */
   readonly #copies: Reader<PaxosRequest, PaxosReply>;
   readonly #proposer: Proposer<PaxosRequest, PaxosReply>;
@@ -74,18 +69,21 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
   readonly checks: GroupChecks;
 
   /** @internal */
-  constructor({ lifetime, refs, events, client, version, nodes }: HandleParts) {
+  constructor(
+    machine: PaxosDefinition<Command, Query, Result, Answer>,
+    { lifetime, refs, events, nodes }: HandleParts,
+  ) {
     super(lifetime);
     const { host, name: group } = lifetime;
     const members = new Members(host, refs, nodes);
     members.commitLatency = seriesOf(lifetime, 'paxos', 'troupe.commit.duration');
     this.checks = new GroupChecks(lifetime, 'paxos', { ids: () => refs.keys(), find: (id) => refs.get(id) });
     members.admission = this.checks.admission;
-    this.#host = host;
-    this.#version = version;
+    this.#lifetime = lifetime;
+    this.#version = machine.version;
     this.#members = members;
     this.#events = events;
-    this.#proposer = members.proposer(client);
+    this.#proposer = members.proposer(machine.client);
     this.#copies = members.reader('linearizable', false);
     this.#readers = new Map((['linearizable', 'stale'] as const).map((level) => [level, members.reader(level)]));
     lifetime.defer(
@@ -98,9 +96,6 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
         if (members.configured === undefined) members.findLeader();
       }),
     );
-    lifetime.onClose(() => {
-      this.#isClosed = true;
-    });
     lifetime.defer(() => {
       const error = clientErrors.closed();
       for (const reader of [...this.#readers.values(), this.#copies]) reader.close(error);
@@ -150,13 +145,13 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
    * @throws (rejects) the errors of `read`
    */
   follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
-    return pollAnswers(this.#host, FOLLOW_MILLISECONDS, (request) => this.read(query(), request), options);
+    return pollAnswers(this.#lifetime.host, FOLLOW_MILLISECONDS, (request) => this.read(query(), request), options);
   }
 
   /** Returns each member's status, or the error from asking it. */
   async status(options: RequestOptions = {}): Promise<ReadonlyMap<NodeId, PaxosStatus | Error>> {
     const members = this.#members;
-    const statuses = await memberStatuses(this.#host, members.ids, options, (id, timeout) =>
+    const statuses = await memberStatuses(this.scheduler, members.ids, options, (id, timeout) =>
       members.statusOf(id, timeout),
     );
     for (const id of members.configured ?? []) if (!statuses.has(id)) statuses.set(id, members.notFound(id));
@@ -203,18 +198,19 @@ export class PaxosHandle<Command, Query, Result, Answer> extends GroupHandle<Pax
     if (members.configured?.includes(id) === false)
       throw optionInvalid('member', `one of ${members.configured.join(', ')}`, member);
     const { timeout = TIMEOUT_DEFAULT, signal } = options;
-    const deadline = this.#host.now() + timeout;
-    const left = (): number => Math.max(1, deadline - this.#host.now());
+    const { host } = this.#lifetime;
+    const deadline = host.now() + timeout;
+    const left = (): number => Math.max(1, deadline - host.now());
     const reader = this.#readers.get('linearizable') as Reader<PaxosRequest, PaxosReply>;
     const position = await reader.read({ kind: 'position' }, options);
     assert(position.kind === 'position', 'the leader to report its position');
     // A group without commands has at least its first barrier.
     const slot = Math.max(1, position.index);
     if (!members.has(id)) throw members.notFound(id);
-    for (let last: unknown; ; await this.#host.sleep(SNAPSHOT_POLL_MILLISECONDS).catch(() => {})) {
-      if (this.#isClosed) throw clientErrors.closed();
+    for (let last: unknown; ; await host.sleep(SNAPSHOT_POLL_MILLISECONDS).catch(() => {})) {
+      if (this.#lifetime.isClosed) throw clientErrors.closed();
       if (signal?.aborted === true) throw clientErrors.cancelled(signal);
-      if (this.#host.now() >= deadline)
+      if (host.now() >= deadline)
         throw paxosError(
           'TROUPE_PAXOS_UNAVAILABLE',
           `${id} wrote no snapshot of slot ${slot} in time. Check handle.status().`,

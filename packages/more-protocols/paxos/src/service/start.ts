@@ -93,6 +93,7 @@ export async function start<Command, Query, Result, Answer>(
   const roles = Object.fromEntries(ROLE_OPTIONS.map((role) => [role, options[role]]));
   const shared = { ...machine.limits, ...roles, nodes };
   const { acceptors, proposers, phase1Quorum, phase2Quorum } = paxosSettings({ ...shared, self: nodes[0] as NodeId });
+  const quorum = Math.max(phase1Quorum, phase2Quorum);
   const version = identityOf({ ...shared, self: nodes[0] as NodeId }, machine.version);
   return await startService(owner, name, async (lifetime) => {
     const definition = acceptMachine ? undefined : machine.version;
@@ -112,8 +113,7 @@ export async function start<Command, Query, Result, Answer>(
       optionsOf: (self, location) => ({ ...shared, self, location, acceptMachine }),
       subscriber: events.listener,
       canRunWith: (running) =>
-        running.some((id) => proposers.includes(id)) &&
-        running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum),
+        running.some((id) => proposers.includes(id)) && running.filter((id) => acceptors.includes(id)).length >= quorum,
       whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
       record: { machine: { version, isAccepted: acceptMachine, code: 'TROUPE_PAXOS_FOREIGN_STORE' } },
       async positionOf(member) {
@@ -122,15 +122,7 @@ export async function start<Command, Query, Result, Answer>(
       },
     });
     if (storage !== 'memory' && runsUserCode(machine.stateMachine)) saveMembersAtStop(lifetime, refs);
-    const handle = new PaxosHandle<Command, Query, Result, Answer>({
-      lifetime,
-      refs,
-      events,
-      client: machine.client,
-      version: machine.version,
-      nodes,
-    });
-    const quorum = Math.max(phase1Quorum, phase2Quorum);
+    const handle = new PaxosHandle(machine, { lifetime, refs, events, nodes });
     monitorGroup(lifetime, handle, { isClustered: placement.isClustered, storage, acceptors, quorum });
     return handle;
   });
@@ -148,23 +140,16 @@ export async function attach<Command, Query, Result, Answer>(
   options: AttachOptions<Command, Query, Result, Answer>,
 ): Promise<PaxosHandle<Command, Query, Result, Answer>> {
   const name = nameOf('paxos.attach', options, []);
-  const { core, client, version } = options.machine;
-  return await attachService(owner, { ...name, variant: core.key }, async (lifetime) => {
+  const { machine } = options;
+  return await attachService(owner, { ...name, variant: machine.core.key }, async (lifetime) => {
     const refs = await findMembers<MemberRef>(lifetime.host, name);
     if (refs.size === 0)
       throw paxosError('TROUPE_PAXOS_NOT_RUNNING', `No member of '${name.group}' is running. Call paxos.start first.`, {
         cluster: name.group,
       });
-    mustRunDefinition(lifetime.host, refs.values(), 'machine', core);
+    mustRunDefinition(lifetime.host, refs.values(), 'machine', machine.core);
     const events: GroupEvents<PaxosEvent> = await GroupEvents.open(lifetime, PaxosListener, null);
-    return new PaxosHandle<Command, Query, Result, Answer>({
-      lifetime,
-      refs,
-      events,
-      client,
-      version,
-      nodes: undefined,
-    });
+    return new PaxosHandle(machine, { lifetime, refs, events });
   });
 }
 

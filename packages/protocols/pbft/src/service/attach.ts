@@ -46,7 +46,8 @@ export async function attach<Command, Query, Result, Answer>(
   const variant = [machine.core.key, client, authentication, keys?.replicas?.[0]?.signing];
   return await attachService(owner, { ...name, variant }, async (lifetime) => {
     const { host } = lifetime;
-    const { group, clientKeys } = prepare(name, options);
+    const settings = prepare(name, options);
+    const { group } = settings;
     const local = new Map<NodeId, ReplicaRef>();
     for (const id of group.nodes) {
       const ref = await host.whereis<ReplicaRef>(memberName(name.group, id));
@@ -69,14 +70,6 @@ export async function attach<Command, Query, Result, Answer>(
     subscribe();
     // A replica forgets its subscribers when its node restarts.
     lifetime.onClose(host.onNodeUp(subscribe));
-    return new PbftHandle<Command, Query, Result, Answer>({
-      lifetime,
-      group,
-      keys: clientKeys,
-      replicas,
-      events,
-      version: machine.version,
-      ownsGroup: false,
-    });
+    return new PbftHandle(machine, { ...settings, lifetime, replicas, events });
   });
 }

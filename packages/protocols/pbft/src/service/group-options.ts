@@ -2,9 +2,8 @@
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type GroupName, type NameOptions, serviceName } from '@troupe/service-kit';
-import { type Authentication, type PbftOptions, pbftSettings } from '../index.ts';
+import { type Authentication, type PbftOptions, type PbftSettings, pbftSettings } from '../index.ts';
 import type { PbftDefinition } from './define-pbft.ts';
-import type { GroupSettings } from './handle.ts';
 import { checkKeySet, type KeySet, keysFor } from './keys.ts';
 
 /** The options of `attach`. They must describe the group as it was started. */
@@ -35,10 +34,18 @@ export function nameOf<Command, Query, Result, Answer>(
   return { protocol: 'pbft', group };
 }
 
+/** @internal */
+export type GroupSettings = Pick<
+  PbftSettings,
+  'group' | 'nodes' | 'faults' | 'quorum' | 'authentication' | 'requestBytesMax'
+>;
+
+/** @internal */
 export interface Prepared {
   /** The options that are equal on all replicas. */
   readonly shared: Omit<PbftOptions, 'self'>;
   readonly group: GroupSettings;
+  /** With the client's private keys only. */
   readonly clientKeys: KeySet;
 }
 

@@ -1,8 +1,7 @@
 import { optionInvalid, type Subscription } from '@troupe/actors';
 import type { Release } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
-import type { AskMember } from '@troupe/replication';
-import { type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
+import { type AskMember, type FollowOptions, type GroupEvents, GroupHandle, pollAnswers } from '@troupe/replication';
 import { GroupChecks } from '@troupe/replication/internal';
 import {
   type BackupOptions,
@@ -19,14 +18,15 @@ import {
   writeBackup,
 } from '@troupe/service-kit';
 import { isParty } from '../core/sealing.ts';
-import type { EquivocationProof, PbftOutcome, PbftSettings, PbftStatus, Verifier } from '../index.ts';
+import type { EquivocationProof, PbftOutcome, PbftStatus, Verifier } from '../index.ts';
 import { pbftBackup } from './backup.ts';
 import { Batcher, type Prepare } from './batcher.ts';
 import { Connection } from './connection.ts';
 import { copySource, replicaSource } from './copy-source.ts';
 import { cryptographyOf } from './cryptography.ts';
+import type { PbftDefinition } from './define-pbft.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
-import type { KeySet } from './keys.ts';
+import type { GroupSettings, Prepared } from './group-options.ts';
 import type { PbftEvent } from './listener.ts';
 import { PartyReleases } from './parties/party-releases.ts';
 import type { ReplicaEndpoint, ReplicaRef } from './replica.ts';
@@ -49,25 +49,14 @@ export interface ReadOptions extends RequestOptions {
   readonly consistency?: (typeof CONSISTENCIES)[number];
 }
 
-/** @internal */
-export type GroupSettings = Pick<
-  PbftSettings,
-  'group' | 'nodes' | 'faults' | 'quorum' | 'authentication' | 'requestBytesMax'
->;
-
 /** @internal What `start` and `attach` build a handle from. */
-export interface HandleParts {
+export interface HandleParts extends Prepared {
   readonly lifetime: Lifetime;
-  readonly group: GroupSettings;
-  /** With the client's private keys only. */
-  readonly keys: KeySet;
   /** The handle keeps the refs of replicas in other processes current. */
   readonly replicas: Map<NodeId, ReplicaEndpoint>;
   readonly events: GroupEvents<PbftEvent>;
-  /** The version of the machine. */
-  readonly version: string;
   /** Whether the whole group stops when the handle closes. */
-  readonly ownsGroup: boolean;
+  readonly ownsGroup?: boolean;
   /** Whether the replicas are behind direct links, so that a cluster has no say in finding them. */
   readonly isDirect?: true;
   /** Returns an error while the replicas do not admit this client. */
@@ -84,6 +73,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   /** The length of one tick of log time. */
   readonly tickMilliseconds: number = 1;
   readonly #parts: HandleParts;
+  readonly #version: string;
   readonly #connection: Connection;
   readonly #verifier: Verifier;
   readonly #commands: Batcher;
@@ -99,11 +89,12 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
   readonly releases: PartyReleases | undefined;
 
   /** @internal */
-  constructor(parts: HandleParts) {
+  constructor(machine: PbftDefinition<Command, Query, Result, Answer>, parts: HandleParts) {
     super(parts.lifetime);
-    const { lifetime, group, keys, replicas } = parts;
+    const { lifetime, group, clientKeys: keys, replicas } = parts;
     const { host } = lifetime;
     this.#parts = parts;
+    this.#version = machine.version;
     this.nodes = group.nodes;
     const members = { ids: () => group.nodes, find: (id: NodeId) => replicas.get(id) };
     this.checks = new GroupChecks(lifetime, 'pbft', members, group.faults);
@@ -241,14 +232,15 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_PBFT_NOT_RUNNING, and the errors of `backup`
    */
   async backupReplica(replica: string, file: string, options: BackupOptions = {}): Promise<BackupSummary> {
-    const { lifetime, replicas, version } = this.#parts;
+    const { lifetime, replicas } = this.#parts;
     const id = replica as NodeId;
     if (!this.nodes.includes(id)) throw optionInvalid('replica', `one of ${this.nodes.join(', ')}`, replica);
     const run = new BackupRun(lifetime, options);
     run.mustContinue();
     const endpoint = replicas.get(id);
     if (endpoint === undefined) throw notFound(id);
-    return await writeBackup(lifetime.host, file, pbftBackup(version, replicaSource(lifetime.host, endpoint))(run));
+    const source = replicaSource(lifetime.host, endpoint);
+    return await writeBackup(lifetime.host, file, pbftBackup(this.#version, source)(run));
   }
 
   /**
@@ -262,7 +254,7 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
    */
   async seal(options: RequestOptions = {}): Promise<void> {
     checkRequestOptions('handle.seal', options);
-    const { lifetime, group, keys } = this.#parts;
+    const { lifetime, group, clientKeys: keys } = this.#parts;
     const { host, name } = lifetime;
     const client = keys.privateKeys[0]?.name as string;
     if (!isParty(group, client)) throw optionInvalid('key', 'that of a replica in a roster, to seal a group', client);
@@ -333,14 +325,14 @@ export class PbftHandle<Command, Query, Result, Answer> extends GroupHandle<Pbft
 
   /** @internal Every page is confirmed like any other result. */
   protected backupSource(): BackupSource {
-    const { version, group } = this.#parts;
+    const { group } = this.#parts;
     const through =
       (batcher: Batcher): AskMember =>
       (query, options) =>
         batcher.call({ [COPY]: query }, options, checkReadOptions) as Promise<never>;
     const peek = through(this.#peeks);
     return pbftBackup(
-      version,
+      this.#version,
       copySource({ faults: group.faults, inOrder: through(this.#copies), peek, status: () => this.status() }),
     );
   }

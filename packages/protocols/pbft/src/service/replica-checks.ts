@@ -3,28 +3,18 @@
 import { crc32 } from 'node:zlib';
 import type { CoreSettings } from '@troupe/actors';
 import { type Companion, FEATURE_LEVEL } from '@troupe/actors/internal';
-import type { NodeId, Ticks } from '@troupe/protocol';
+import type { Ticks } from '@troupe/protocol';
 import { type CopyQuery, StateCopies } from '@troupe/replication';
-import {
-  type CheckRequest,
-  compareSamples,
-  memoryChecks,
-  type Sample,
-  type SaveState,
-  StateSamples,
-  saveAtStop,
-} from '@troupe/replication/internal';
-import type { Lifetime } from '@troupe/service-kit';
+import { type CheckRequest, memoryChecks, type Sample, StateSamples } from '@troupe/replication/internal';
 import { storeAt } from '@troupe/service-kit/internal';
 import { type StateMachine, snapshotInTurns } from '@troupe/state-machine';
 import { hooksOf, ownSnapshots, runsUserCode, type Snapshots, snapshotPages } from '@troupe/state-machine/internal';
 import { isResuming, type PbftState } from '../core/state.ts';
-import type { PbftCommand, PbftReply, PbftResult } from '../index.ts';
+import type { PbftCommand, PbftResult } from '../index.ts';
 import type { ReleaseReport } from './parties/party-releases.ts';
-import type { Replica, ReplicaEndpoint, ReplicaOptions } from './replica.ts';
+import type { Replica, ReplicaOptions } from './replica.ts';
 import type { Running } from './replica-machine.ts';
 import { replayChecks } from './replica-replay.ts';
-import { reachCheckpoint } from './stop-checkpoint.ts';
 
 type AnyMachine = StateMachine<unknown, never, never, unknown, unknown>;
 type Request =
@@ -96,29 +86,4 @@ function* sampleOf(
   let hash = 0;
   for (const part of yield* snapshotInTurns(snapshots, state)) if (part.length > 0) hash = crc32(part, hash);
   return { position: `${at.index}`, state: hash, result: result && crc32(result) };
-}
-
-/** Compares this process's replicas with the others, and saves their states before they stop. */
-export function superviseReplicas(
-  lifetime: Lifetime,
-  machine: AnyMachine,
-  replicas: ReadonlyMap<NodeId, ReplicaEndpoint>,
-  {
-    local,
-    faults,
-    isOnDisk,
-  }: { readonly local: readonly NodeId[]; readonly faults: number; readonly isOnDisk: boolean },
-): void {
-  if (!runsUserCode(machine)) return;
-  const members = { ids: () => replicas.keys(), local: () => local, find: (id: string) => replicas.get(id as NodeId) };
-  compareSamples(lifetime, members, faults);
-  if (!isOnDisk) return;
-  const save: SaveState = async (ask) => {
-    const reply = await ask<PbftReply>({ kind: 'save' });
-    if (reply?.kind === 'status') return true;
-    return reply?.kind === 'dropped' && reply.reason === 'overloaded' ? undefined : false;
-  };
-  saveAtStop(lifetime, members, save, {
-    afterSave: (member, position) => reachCheckpoint(lifetime, members, member, position),
-  });
 }

@@ -1,6 +1,7 @@
-/** Prepares the stores of this process's replicas, and spawns the replicas. */
+/** Prepares the stores of this process's replicas, spawns the replicas and supervises them. */
 import type { NodeId } from '@troupe/protocol';
 import type { GroupEvents } from '@troupe/replication';
+import { compareSamples, type SaveState, saveAtStop } from '@troupe/replication/internal';
 import {
   type GroupName,
   type Lifetime,
@@ -11,14 +12,16 @@ import {
   startMembers,
 } from '@troupe/service-kit';
 import { type RecordOptions, storageHost } from '@troupe/service-kit/internal';
-import { pbftSettings } from '../index.ts';
+import { runsUserCode } from '@troupe/state-machine/internal';
+import { type PbftReply, pbftSettings } from '../index.ts';
 import { type RestorePoint, restoredRecord } from './backup.ts';
 import type { PbftDefinition } from './define-pbft.ts';
 import type { Prepared } from './group-options.ts';
 import { type KeySet, keysFor } from './keys.ts';
 import { openEvents, type PbftEvent } from './listener.ts';
-import type { ReplicaRef } from './replica.ts';
+import type { ReplicaEndpoint, ReplicaRef } from './replica.ts';
 import { createStores, isUnused, volumes } from './replica-storage.ts';
+import { reachCheckpoint } from './stop-checkpoint.ts';
 
 interface StorePlan {
   readonly machine: PbftDefinition<never, never, never, unknown>;
@@ -26,7 +29,7 @@ interface StorePlan {
   readonly acceptMachine?: boolean;
 }
 
-interface ReplicasPlan extends Required<StorePlan> {
+export interface ReplicasPlan extends Required<StorePlan> {
   readonly name: GroupName;
   readonly placement: Placement;
   readonly settings: Prepared;
@@ -94,4 +97,25 @@ export async function startReplicas(
     isUnused: machine.settings.openVolume === undefined ? isUnused : undefined,
   });
   return { replicas, events };
+}
+
+/** Compares this process's replicas with the others, and saves their states before they stop. */
+export function superviseReplicas(
+  lifetime: Lifetime,
+  { machine, placement, settings, storage }: ReplicasPlan,
+  replicas: ReadonlyMap<NodeId, ReplicaEndpoint>,
+): void {
+  if (!runsUserCode(machine.stateMachine)) return;
+  const local = [...placement.local.keys()];
+  const members = { ids: () => replicas.keys(), local: () => local, find: (id: string) => replicas.get(id as NodeId) };
+  compareSamples(lifetime, members, settings.group.faults);
+  if (storage === 'memory') return;
+  const save: SaveState = async (ask) => {
+    const reply = await ask<PbftReply>({ kind: 'save' });
+    if (reply?.kind === 'status') return true;
+    return reply?.kind === 'dropped' && reply.reason === 'overloaded' ? undefined : false;
+  };
+  saveAtStop(lifetime, members, save, {
+    afterSave: (member, position) => reachCheckpoint(lifetime, members, member, position),
+  });
 }

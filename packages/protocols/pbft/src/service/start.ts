@@ -20,8 +20,7 @@ import { monitorGroup } from './monitor.ts';
 import { hasRoster } from './parties/party.ts';
 import { type PartyStartOptions, startParty } from './parties/start-party.ts';
 import type { ReplicaOptions } from './replica.ts';
-import { superviseReplicas } from './replica-checks.ts';
-import { openRestore, startReplicas } from './start-replicas.ts';
+import { openRestore, startReplicas, superviseReplicas } from './start-replicas.ts';
 
 /** The options of `start`. */
 export interface StartOptions<Command, Query, Result, Answer>
@@ -99,7 +98,7 @@ export async function start<Command, Query, Result, Answer>(
   const { keys = deriveKeys({ nodes: members }, keysSecret as string) } = options;
   mustBeBoolean('acceptMachine', acceptMachine);
   const settings = prepare(name, { ...options, keys });
-  const { group, clientKeys } = settings;
+  const { group } = settings;
   for (const self of local.keys()) keysFor(keys, 'replicas', self);
   if (members.length !== group.nodes.length || !members.every((self) => group.nodes.includes(self)))
     throw optionInvalid(
@@ -112,20 +111,8 @@ export async function start<Command, Query, Result, Answer>(
     const restore = await openRestore(lifetime, options);
     const plan = { name, placement, machine, storage, acceptMachine, settings, keys, keysHash, keysSecret, restore };
     const { replicas, events } = await startReplicas(lifetime, plan);
-    const handle = new PbftHandle<Command, Query, Result, Answer>({
-      lifetime,
-      group,
-      keys: clientKeys,
-      replicas,
-      events,
-      version: machine.version,
-      ownsGroup: !isClustered,
-    });
-    superviseReplicas(lifetime, machine.stateMachine, replicas, {
-      local: [...local.keys()],
-      faults: group.faults,
-      isOnDisk: storage !== 'memory',
-    });
+    const handle = new PbftHandle(machine, { ...settings, lifetime, replicas, events, ownsGroup: !isClustered });
+    superviseReplicas(lifetime, plan, replicas);
     monitorGroup(lifetime, handle, { isClustered, storage, quorum: group.quorum, faults: group.faults });
     return handle;
   });

@@ -95,7 +95,7 @@ export class RaftHandle<Command, Query, Result, Answer>
     this.checks = new GroupChecks(lifetime, 'raft', { ids: () => this.nodes, find: (id) => this.members.find(id) });
     this.members.admission = this.checks.admission;
     this.admin = new AdminRequests(this.members);
-    this.proposer = this.members.proposer(parts);
+    this.proposer = this.members.proposer(parts.machine);
     this.roster = new Roster(parts, this.members);
     this.membership = new Membership(this.roster, this.members, this.admin);
     this.memberGroup = new RaftMemberGroup(lifetime, this.roster, this.membership);
@@ -116,7 +116,7 @@ export class RaftHandle<Command, Query, Result, Answer>
 
   /** The length of one tick of log time. */
   get tickMilliseconds(): number {
-    return this.parts.tickMilliseconds;
+    return this.parts.machine.settings.tickMilliseconds;
   }
 
   /** The members that this handle has started or found. */
@@ -184,12 +184,7 @@ export class RaftHandle<Command, Query, Result, Answer>
    * @throws (rejects) TROUPE_RAFT_NO_LEADER if no member answers within `timeout`, and the errors of `read`
    */
   follow(query: () => Query, options: FollowOptions<Answer> = {}): AsyncGenerator<Answer, void> {
-    const followed = {
-      members: this.members,
-      watch: (tell: (event: RaftEvent) => void) => this.watch(tell),
-      onClose: (listener: () => void) => this.onClose(listener),
-    };
-    return follow(followed, query, (answer) => answerOf(answer, clientErrors) as Answer, options);
+    return follow(this.members, this, query, (answer) => answerOf(answer, clientErrors) as Answer, options);
   }
 
   /**
@@ -369,7 +364,7 @@ export class RaftHandle<Command, Query, Result, Answer>
 
   /** @internal */
   protected backupSource(): BackupSource<LogIndex> {
-    return raftBackup(this.parts.machineVersion, this.copySource);
+    return raftBackup(this.parts.machine.version, this.copySource);
   }
 
   /** @internal Passes an event to the watchers, as if a member had reported it. */

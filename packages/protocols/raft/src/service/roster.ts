@@ -2,14 +2,14 @@
 
 import { memberName, type OwnedRef } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
-import type { GroupEvents, ProposerOptions } from '@troupe/replication';
+import type { GroupEvents } from '@troupe/replication';
 import { saveAtStop } from '@troupe/replication/internal';
 import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
 import { RecordKeeper } from '@troupe/service-kit/internal';
 import type { LogPosition, RaftReply } from '../index.ts';
 import type { RaftEvent } from './client/listener.ts';
 import type { MemberRef, Members } from './client/members.ts';
-import { groupName, type Launcher } from './launcher.ts';
+import { groupName, type Launcher, type LaunchPlan } from './launcher.ts';
 import { volumes } from './store/locations.ts';
 import { positionOf } from './store-age.ts';
 
@@ -20,10 +20,9 @@ const FAILED_LOAD_MILLISECONDS = 1_000;
 const POSITION_MILLISECONDS = 2_000;
 
 /** Everything that a handle is created with. */
-export interface HandleParts extends ProposerOptions {
+export interface HandleParts {
   readonly lifetime: Lifetime;
-  readonly machineVersion: string;
-  readonly tickMilliseconds: number;
+  readonly machine: LaunchPlan['machine'];
   readonly probesSlowLeader: boolean;
   readonly events: GroupEvents<RaftEvent>;
   readonly launcher: Launcher | undefined;

@@ -132,21 +132,11 @@ export async function createHandle<Command, Query, Result, Answer>(
   launcher: Launcher | undefined,
 ): Promise<RaftHandle<Command, Query, Result, Answer>> {
   const { host } = lifetime;
-  const { version, commandBytesMax, sessionLifetime, dropsIdleSession = false, settings } = machine;
   // An actor's listener stops before its `stopped` hook runs, and a stopping owner gets none.
   const events: GroupEvents<RaftEvent> = await GroupEvents.open(lifetime, RaftListener, 0);
   const mayMissEvents = host.process !== undefined || !(host.owner instanceof System) || events.listener === undefined;
-  return new RaftHandle({
-    lifetime,
-    machineVersion: version,
-    commandBytesMax,
-    sessionLifetime,
-    dropsIdleSession,
-    tickMilliseconds: settings.tickMilliseconds,
-    probesSlowLeader: mayMissEvents || (settings.raft?.quiesceTicks ?? 0) > 0,
-    events,
-    launcher,
-  });
+  const probesSlowLeader = mayMissEvents || (machine.settings.raft?.quiesceTicks ?? 0) > 0;
+  return new RaftHandle({ lifetime, machine, probesSlowLeader, events, launcher });
 }
 
 const asksToJoin = (storage: StorageOption): boolean => storage !== 'memory' && storage.join === true;

@@ -18,21 +18,18 @@ export async function attachParty<Command, Query, Result, Answer>(
   const variant = [machine.core.key, key?.name, authentication, roster];
   return await attachService(owner, { ...name, variant }, async (lifetime) => {
     const party = new Party(name, options);
-    const { group, clientKeys } = party.settings;
+    const { group } = party.settings;
     await party.connect(lifetime, 'client', CONNECT_TIMEOUT);
     const problems = party.problems.map(({ message }) => message);
     if (group.nodes.length - problems.length < group.quorum) {
       const message = `Cannot attach to '${name.group}': it needs ${group.quorum} replicas. ${problems.join(' ')}`;
       throw serviceError('TROUPE_PBFT_NOT_RUNNING', message, { cluster: name.group });
     }
-    return new PbftHandle<Command, Query, Result, Answer>({
+    return new PbftHandle(machine, {
+      ...party.settings,
       lifetime,
-      group,
-      keys: clientKeys,
       replicas: party.endpoints(),
       events: await openEvents(lifetime),
-      version: machine.version,
-      ownsGroup: false,
       isDirect: true,
       rejection: () => party.rejection(),
     });

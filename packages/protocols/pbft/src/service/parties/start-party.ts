@@ -9,8 +9,7 @@ import { Acceptor, reservePort } from '../links/acceptor.ts';
 import { parseAddress } from '../links/transport.ts';
 import { monitorGroup } from '../monitor.ts';
 import type { ReplicaRef } from '../replica.ts';
-import { superviseReplicas } from '../replica-checks.ts';
-import { openRestore, startReplicas } from '../start-replicas.ts';
+import { openRestore, type ReplicasPlan, startReplicas, superviseReplicas } from '../start-replicas.ts';
 import { agreedPoint } from './agreed-restore.ts';
 import { reportChannel } from './direct-records.ts';
 import { Party, type PartyOptions } from './party.ts';
@@ -66,7 +65,7 @@ export async function startParty<Command, Query, Result, Answer>(
     const server = await reserving;
     await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
     await spawnProxies(lifetime, dialers);
-    const { replicas, events } = await startReplicas(lifetime, {
+    const plan: ReplicasPlan = {
       name,
       machine,
       storage,
@@ -81,27 +80,15 @@ export async function startParty<Command, Query, Result, Answer>(
         placement: { members: group.nodes, isClustered: true },
         direct: { self, channel: reportChannel(dialers) },
       },
-    });
+    };
+    const { replicas, events } = await startReplicas(lifetime, plan);
     const replica = replicas.get(self) as ReplicaRef;
     const served = servedReplica(lifetime, party, replica);
     const acceptor = new Acceptor(host, party.transport, group.group, roster, served, server);
     lifetime.defer(() => acceptor.close());
     const endpoints = party.endpoints().set(self, replica);
-    superviseReplicas(lifetime, machine.stateMachine, endpoints, {
-      local: [self],
-      faults: group.faults,
-      isOnDisk: storage !== 'memory',
-    });
-    const handle = new PbftHandle<Command, Query, Result, Answer>({
-      lifetime,
-      group,
-      keys: settings.clientKeys,
-      replicas: endpoints,
-      events,
-      version: machine.version,
-      ownsGroup: false,
-      isDirect: true,
-    });
+    superviseReplicas(lifetime, plan, endpoints);
+    const handle = new PbftHandle(machine, { ...settings, lifetime, replicas: endpoints, events, isDirect: true });
     monitorGroup(lifetime, handle, { isClustered: true, self, storage, quorum: group.quorum, faults: group.faults });
     return handle;
   });

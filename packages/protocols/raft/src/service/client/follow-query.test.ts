@@ -26,7 +26,8 @@ it('unsubscribes after its signal aborts, even if the caller asks for nothing mo
   };
   const ending = new AbortController();
   const answers = follow(
-    { members, watch, onClose },
+    members,
+    { watch, onClose },
     () => null,
     (answer) => answer,
     { signal: ending.signal },
@@ -54,7 +55,8 @@ it.each([
   const members = { ...timers, ids, mustBeOpen() {}, ask } as unknown as Members;
   const watch = () => Object.assign(() => {}, { [Symbol.dispose]() {} });
   const answers = follow(
-    { members, watch, onClose },
+    members,
+    { watch, onClose },
     () => null,
     (answer) => answer,
     {},

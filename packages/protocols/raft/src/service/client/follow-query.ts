@@ -6,8 +6,7 @@
 import type { Subscription } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import type { FollowOptions, MemberAnswer } from '@troupe/replication';
-import type { Scheduler } from '@troupe/service-kit';
-import { checkRequestOptions, isUnsendable, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { checkRequestOptions, isUnsendable, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
 import type { ReadConsistency } from '../../index.ts';
 import { raftError } from '../errors.ts';
@@ -19,14 +18,14 @@ import { clientErrors } from './rejections.ts';
 /** How long a member may be idle before it is checked. Also the initial timeout of each query. @units milliseconds */
 const IDLE_MILLISECONDS = 1_000;
 
-export interface Followed {
-  readonly members: Members;
-  readonly watch: (tell: (event: RaftEvent) => void) => Subscription;
-  readonly onClose: (listener: () => void) => Disposable;
+interface FollowingHandle {
+  watch(tell: (event: RaftEvent) => void): Subscription;
+  onClose(listener: () => void): Disposable;
 }
 
 export async function* follow<Query, Answer>(
-  { members, watch, onClose }: Followed,
+  members: Members,
+  handle: FollowingHandle,
   query: () => Query,
   answerOf: (answer: MemberAnswer<unknown>) => Answer,
   options: FollowOptions<Answer>,
@@ -36,9 +35,9 @@ export async function* follow<Query, Answer>(
   const updates = new Updates();
   const isOver = (): boolean => signal?.aborted === true;
   // After an abort the caller may never call `next` again, so the listener must end the subscription itself.
-  using subscription = watch((event) => (isOver() ? subscription() : updates.take(event)));
+  using subscription = handle.watch((event) => (isOver() ? subscription() : updates.take(event)));
   // After the handle's owner has ended no timer fires, so closing must wake the wait.
-  using _closing = onClose(() => updates.wakeUp());
+  using _closing = handle.onClose(() => updates.wakeUp());
   let position = 0;
   let askTimeout = IDLE_MILLISECONDS;
   /** The attempts since the last answer. Their timeout starts with the first failure. */
