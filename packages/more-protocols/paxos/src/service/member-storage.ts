@@ -1,12 +1,13 @@
 /** A member's records on disk: one volume with one `RecordLog`. */
 import type { CoreProtocol, CoreStorage, Disk, Ref } from '@troupe/actors';
+import type { LogStore } from '@troupe/actors/host';
 import type { Shape } from '@troupe/protocol';
 import type { MemberSnapshot } from '@troupe/replication';
 import { type StoreLocation, Volumes, volumeStorage } from '@troupe/service-kit';
-import type { StorageHost } from '@troupe/service-kit/internal';
-import { type MultiPaxos, type PaxosOptions, paxosSettings } from '../index.ts';
+import { type SnapshotLayout, SnapshotLog, type StorageHost } from '@troupe/service-kit/internal';
+import { bytesBetween } from '@troupe/state-machine/internal';
+import { type MultiPaxos, multiPaxos, type PaxosOptions, paxosSettings } from '../index.ts';
 import { paxosError } from './errors.ts';
-import { memberLog } from './member-log.ts';
 
 /** @internal The shape of a member's core. `location` is null for a member in memory. */
 export type PaxosMember = Shape<
@@ -19,6 +20,17 @@ export type MemberRef = Ref<CoreProtocol<PaxosMember>>;
 
 const LOG = 'paxos';
 const foreign = 'TROUPE_PAXOS_FOREIGN_STORE';
+
+const LAYOUT: SnapshotLayout<MultiPaxos> = {
+  mapRecord: (record, copy) => (record.snapshot === null ? record : { ...record, snapshot: copy(record.snapshot) }),
+  snapshotsIn: ({ snapshot }) => (snapshot === null ? [] : [snapshot]),
+  truncates: ({ snapshot }) => snapshot !== null,
+  bytesBetween,
+};
+
+/** Returns the records in a member's store. */
+const memberLog = (store: LogStore, host: StorageHost): SnapshotLog<MultiPaxos> =>
+  new SnapshotLog(multiPaxos, store, LAYOUT, foreign, host);
 
 export const volumes: Volumes = new Volumes({
   missing: 'TROUPE_PAXOS_STORE_MISSING',

@@ -12,14 +12,14 @@ import {
   Volumes,
   volumeStorage,
 } from '@troupe/service-kit';
-import { type StorageHost, storageHost } from '@troupe/service-kit/internal';
+import { type SnapshotLayout, SnapshotLog, type StorageHost, storageHost } from '@troupe/service-kit/internal';
+import { bytesBetween } from '@troupe/state-machine/internal';
 import type { LogStore, Volume } from '@troupe/storage';
 import { fold } from '../core/durable.ts';
 import type { Pbft, PbftDurable, PbftOptions, PbftRecord } from '../index.ts';
 import { serviceError } from './errors.ts';
 import { isName } from './keys.ts';
 import type { Replica, StoreOptions } from './replica.ts';
-import { replicaLog } from './replica-log.ts';
 
 /** The options of `bootstrap`. */
 export interface BootstrapOptions extends NameOptions {
@@ -34,6 +34,22 @@ export interface BootstrapOptions extends NameOptions {
 }
 
 const LOG = 'pbft';
+
+const LAYOUT: SnapshotLayout<Pbft> = {
+  mapRecord: (record, copy) => ({
+    ...record,
+    changes: record.changes.map((each) =>
+      each.kind === 'snapshot' ? { ...each, snapshot: copy(each.snapshot) } : each,
+    ),
+  }),
+  snapshotsIn: ({ snapshots }) => snapshots.values(),
+  truncates: ({ changes }) => changes.some(({ kind }) => kind === 'stable'),
+  bytesBetween,
+};
+
+/** Returns the records in a replica's store. */
+const replicaLog = (core: Core<Pbft>, store: LogStore, host: StorageHost): SnapshotLog<Pbft> =>
+  new SnapshotLog(core, store, LAYOUT, 'TROUPE_PBFT_FOREIGN_STORE', host);
 
 export const volumes = new Volumes({
   missing: 'TROUPE_PBFT_STORE_MISSING',

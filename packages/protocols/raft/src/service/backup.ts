@@ -18,9 +18,8 @@ import {
 import { currentHost, RESTART } from '@troupe/service-kit/internal';
 import { PageReader, PageWriter } from '@troupe/state-machine/internal';
 import type { LogIndex } from '../index.ts';
-import { type BootstrapOptions, bootstrapFrom } from './bootstrap.ts';
+import { type BootstrapOptions, bootstrapFrom, mustBeAnother } from './bootstrap.ts';
 import { raftError } from './errors.ts';
-import { mustBeAnother } from './member-options.ts';
 
 const FORMAT = 'troupe raft backup 1';
 /** The versions of Troupe's own machines that issue revisions or fencing tokens. */

@@ -26,7 +26,7 @@ describe('the store of a member that joins', () => {
     const opened = await left((volume) => volume.open(STORE_NAME, { create: true }));
     const whole = new MemoryDisk();
     const open: OpenVolume = ({ path, ...options }) => whole.open(path, options);
-    await makeStores([place], position(3), open);
+    await makeStores([place], position(3), { open });
     for (const each of [begun, opened, open]) {
       await makeJoining(place, position(5), each);
       const joinedAfter = await volumes.use(
@@ -42,7 +42,10 @@ describe('the store of a member that joins', () => {
     const exists = { code: 'TROUPE_RAFT_STORE_EXISTS' };
     const disk = new MemoryDisk();
     const open: OpenVolume = ({ path, ...options }) => disk.open(path, options);
-    await makeStores([place], position(3), open, [{ kind: 'hard-state', term: 2 as Term, vote: nodeId('a') }]);
+    await makeStores([place], position(3), {
+      open,
+      records: [{ kind: 'hard-state', term: 2 as Term, vote: nodeId('a') }],
+    });
     await expect(makeJoining(place, position(5), open)).rejects.toMatchObject(exists);
     expect(await inspectStore('data', 'Store', 'd', { openVolume: open })).toMatchObject({ term: 2 });
     const kept = await left((volume) =>

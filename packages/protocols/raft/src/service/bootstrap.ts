@@ -64,7 +64,7 @@ export async function bootstrap(options: MemberBootstrapOptions): Promise<void> 
     mustBeInteger('joinedAfter.index', joinedAfter?.index, 0);
     mustBeInteger('joinedAfter.term', joinedAfter.term, 0, JOINED_TERM_MAX);
   }
-  const create = (): Promise<void> => makeStores(places, joinedAfter ?? voters, openVolume);
+  const create = (): Promise<void> => makeStores(places, joinedAfter ?? voters, { open: openVolume });
   await (openVolume === undefined ? repeatableBootstrap(volumes, places, isUnused, create) : create());
 }
 
@@ -87,7 +87,7 @@ export async function bootstrapFrom(
     const entry = { kind: 'configuration', term: FIRST_TERM, time, bytes: 0, data: configurationOf(voters) } as const;
     records.push({ kind: 'append', index, previousTerm: FIRST_TERM, entries: [entry] });
   }
-  await makeStores(places, voters, options.openVolume, records, backup.machine, raise);
+  await makeStores(places, voters, { open: options.openVolume, records, machine: backup.machine, raise });
 }
 
 /** Returns the records with which a store begins at a snapshot from a backup. */
@@ -120,28 +120,31 @@ function checked(what: string, options: BootstrapOptions, more: readonly string[
 }
 
 /**
+ * A restored or recovered cluster needs a new name. Otherwise a returning member of the old cluster would be accepted,
+ * and could overwrite committed entries.
+ *
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function mustBeAnother(option: string, cluster: unknown, former: string): void {
+  if (cluster === former) throw optionInvalid(option, 'a name that the former cluster did not have', cluster);
+}
+
+/**
  * The initial voters, which are empty for a member that waits to be added, or the committed position at which a member
  * joins.
  */
 export type Beginning = readonly NodeId[] | LogPosition;
 
-/**
- * Creates all stores, or none. A failure leaves nothing that would block the next attempt.
- *
- * @param machine the version of the machine that applied the entries in `records`
- */
+/** Creates all stores, or none. A failure leaves nothing that would block the next attempt. */
 export async function makeStores(
   places: readonly StoreLocation[],
   begins: Beginning,
-  open: OpenVolume | undefined,
-  records: readonly RaftRecord[] = [],
-  machine?: string,
-  raise?: PendingRaise,
+  stores: Omit<NewStores, 'disk' | 'origin'>,
 ): Promise<void> {
   // A custom `open` may give paths any meaning, so it gets no origin file.
-  const origin = open === undefined && !('index' in begins) && begins.length > 0 ? randomSecret() : undefined;
+  const origin = stores.open === undefined && !('index' in begins) && begins.length > 0 ? randomSecret() : undefined;
   if (origin !== undefined) await mustBeFirst(dirname((places[0] as StoreLocation).path));
-  await createStores(places, begins, { disk: currentDisk(), open, origin, records, machine, raise });
+  await createStores(places, begins, { ...stores, disk: currentDisk(), origin });
 }
 
 interface NewStores {
@@ -149,6 +152,7 @@ interface NewStores {
   readonly open?: OpenVolume | undefined;
   readonly origin?: string | undefined;
   readonly records?: readonly RaftRecord[];
+  /** The version of the machine that applied the entries in `records`. */
   readonly machine?: string | undefined;
   readonly raise?: PendingRaise | undefined;
 }
@@ -185,15 +189,10 @@ export async function makeJoining(
     await createStores([place], after, { disk, open });
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_EXISTS')) throw error;
+    const onDisk = volumes.on(disk);
     // An unreadable store counts as used.
-    if (
-      !(await volumes
-        .on(disk)
-        .use(place, open, isUnused)
-        .catch(() => false))
-    )
-      throw error;
-    await volumes.on(disk).use(place, open, async (volume) => {
+    if (!(await onDisk.use(place, open, isUnused).catch(() => false))) throw error;
+    await onDisk.use(place, open, async (volume) => {
       if (volume.stores().includes(STORE_NAME)) volume.drop(STORE_NAME);
       await writeFirst(new RaftStore(volume.open(STORE_NAME, { create: true })), place, after, []);
       await volume.sync();

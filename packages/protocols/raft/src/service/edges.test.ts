@@ -370,7 +370,10 @@ describe('a recovery', () => {
     const self = nodeId('w');
     const blank = { kind: 'command', term: 1 as Term, time: 0, bytes: 0, data: null } as const;
     const append = { kind: 'append', index: 1 as LogIndex, previousTerm: 0 as Term, entries: [blank] };
-    await makeStores([locationOf('old', 'c', self)], [], openVolume, [append as unknown as RaftRecord]);
+    await makeStores([locationOf('old', 'c', self)], [], {
+      open: openVolume,
+      records: [append as unknown as RaftRecord],
+    });
     const options = { directory: 'old', cluster: 'c', survivor: 'w', newCluster: 'd', newDirectory: 'new', openVolume };
     await expect(recover({ ...options, acceptLoss: true })).rejects.toMatchObject({ code: 'TROUPE_RAFT_ROLE' });
   });
@@ -411,7 +414,7 @@ describe('the disk of a member that stops', () => {
     const sound = new MemoryDisk();
     const opened: { isClosed: boolean }[] = [];
     let hold: Promise<void> | undefined;
-    await makeStores([place], [nodeId('a')], ({ path, ...options }) => sound.open(path, options), []);
+    await makeStores([place], [nodeId('a')], { open: ({ path, ...options }) => sound.open(path, options) });
     const storage = diskStorage(place, async ({ path, ...options }) => {
       await hold;
       const volume = sound.open(path, options);

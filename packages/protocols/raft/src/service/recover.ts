@@ -7,8 +7,7 @@
  *
  * Groups that share a volume are recovered one by one, because a different survivor may be furthest ahead in each.
  */
-import type { NodeId, Ticks } from '@troupe/protocol';
-import { isTroupeError, nodeId } from '@troupe/protocol';
+import { isTroupeError, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import {
   locationOf,
   mustBeName,
@@ -28,9 +27,8 @@ import {
   type RaftRecord,
   type Term,
 } from '../index.ts';
-import { makeStores, writeFirst } from './bootstrap.ts';
+import { makeStores, mustBeAnother, writeFirst } from './bootstrap.ts';
 import { raftError } from './errors.ts';
-import { mustBeAnother } from './member-options.ts';
 import { pendingRaise } from './pending-raise.ts';
 import { GroupStores } from './store/group-storage.ts';
 import { volumes } from './store/locations.ts';
@@ -128,7 +126,7 @@ export async function recover(options: RecoverOptions): Promise<StoreSummary> {
   ];
   if (group === undefined) {
     const raise = await pendingRaise(found.lastIndex + 1, openVolume === undefined ? { directory } : {});
-    await makeStores([place], [self], openVolume, records, machine, raise);
+    await makeStores([place], [self], { open: openVolume, records, machine, raise });
   } else await addGroup(place, group, openVolume, records, floor);
   return found;
 }
@@ -161,7 +159,7 @@ async function addGroup(
   } catch (error) {
     if (!isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING')) throw error;
     // The volume has no initial voters, because another group may be recovered from another survivor.
-    await makeStores([place], [], open);
+    await makeStores([place], [], { open });
     await volumes.use(place, open, add);
   }
 }
