@@ -17,6 +17,6 @@ export { codeOf, ReplayCheck } from './checks/replay-check.ts';
 export { RestoreCheck } from './checks/restore-check.ts';
 export { hashOf, mix } from './checks/state-digest.ts';
 export { compareSamples, StateSamples } from './checks/state-samples.ts';
-export { BATCH_BYTES_MAX, BATCH_MAX } from './client/call-queue.ts';
+export { BATCH_BYTES_MAX } from './client/call-queue.ts';
 export { OUTSTANDING_BYTES_MAX } from './client/send-window.ts';
 export { ANSWERS_BYTES_MAX } from './member-machine.ts';

@@ -1,5 +1,4 @@
-export type { Snapshots } from './incremental-snapshots.ts';
-export { snapshotsBy } from './incremental-snapshots.ts';
+export { type Snapshots, snapshotsBy } from './incremental-snapshots.ts';
 export { isStoreInternal } from './key-value/key-value-state.ts';
 export type { ChangesAnswer, ChangesQuery, MultiKeyCommand, MultiKeyResult } from './key-value/transaction-types.ts';
 export { applyOf, HOOKS, hooksOf, type MachineHooks, runsUserCode } from './machine-hooks.ts';
@@ -9,7 +8,6 @@ export { copyOfMap, type MapCopy, PageWriter } from './pages/page-writer.ts';
 export {
   asCoreData,
   bytesBetween,
-  bytesOfPage,
   PAGED_BYTES_MIN,
   type Page,
   type PagedBytes,

@@ -7,7 +7,7 @@ import type { UnknownOutcomes } from './unknown-outcomes.ts';
 /** Calls that may wait to be sent. One more is rejected. */
 export const WAITING_MAX = 65_536;
 /** Waking a thread costs about as much as 100 commands. Above this size, splitting lets replicas work while the rest is sent. */
-export const BATCH_MAX = threshold('replication.call-queue.batchMax', 256, [1, 2, 5]);
+const BATCH_MAX = threshold('replication.call-queue.batchMax', 256, [1, 2, 5]);
 /** The bytes in a batch of more than one call. */
 export const BATCH_BYTES_MAX = threshold('replication.call-queue.batchBytesMax', 1 << 20, [1, 64, 1_024]);
 

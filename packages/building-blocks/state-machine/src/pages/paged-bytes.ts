@@ -70,7 +70,7 @@ export function rangeOf(data: SnapshotBytes, from: number, to: number): Snapshot
 }
 
 /** Serializes a page. */
-export const bytesOfPage = (page: Page): Uint8Array => ('frame' in page ? viewOf(page).slice() : page);
+const bytesOfPage = (page: Page): Uint8Array => ('frame' in page ? viewOf(page).slice() : page);
 
 /** Serializes a whole snapshot incrementally. */
 export function* wholeBytes(data: SnapshotBytes): Generator<void, Uint8Array, void> {

@@ -7,8 +7,8 @@
  * so every string round-trips. Typed arrays use the platform's byte order.
  */
 import { instanceFrom, instanceParts, isInstance, PLAIN_DEPTH_MAX, TroupeError } from '@troupe/protocol';
-import { isBuiltIn, localPrototypeOf } from '@troupe/protocol/internal';
-import { isRecord, VIEWS, viewIndex } from './plain-data.ts';
+import { isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';
+import { VIEWS, viewIndex } from './plain-data.ts';
 
 const Tag = {
   Undefined: 0,

@@ -185,8 +185,6 @@ function copyOfView(value: ArrayBufferView): ArrayBufferView {
   return new View(value as unknown as ArrayBuffer);
 }
 
-export { isRecord };
-
 export function viewIndex(value: ArrayBufferView): number {
   return VIEWS.findIndex((view) => isBuiltIn(value, view));
 }

@@ -1,5 +1,6 @@
 /** Validates what a replica reports outside authenticated frames. A faulty replica can send any value. */
 import type { NodeId } from '@troupe/protocol';
+import { isCount } from '../core/messages.ts';
 import {
   type EquivocationProof,
   type GroupOptions,
@@ -17,7 +18,6 @@ export function fieldsOf(value: unknown): Fields {
   return typeof value === 'object' && value !== null ? (value as Fields) : {};
 }
 
-const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && (value as number) >= 0;
 const isNames = (value: unknown): boolean => Array.isArray(value) && value.every((name) => typeof name === 'string');
 
 /** Returns the status in a reply of the replica `id`, or undefined if it is malformed. */

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import type { DefaultsRelease } from '@troupe/actors';
 import { behaviourIn, checkDefaults } from '@troupe/actors/internal';
-import { type CopySource, StateCopy } from '@troupe/replication';
+import { type Backup as BackupContents, type CopySource, StateCopy } from '@troupe/replication';
 import { streamCopies } from '@troupe/replication/internal';
 import {
   type BackupSource,
@@ -29,19 +29,9 @@ const CHECKSUM_BYTES = 32;
 const CHUNK_BYTES = 2 ** 20;
 
 /** The contents of a Raft backup file. */
-export interface Backup {
-  readonly format: typeof FORMAT;
-  /** The cluster that it was taken from. */
-  readonly cluster: string;
-  /** The version of the machine. Early backups have none. */
-  readonly machine?: string;
-  /** The log index of the last command that it includes. */
-  readonly index: number;
-  /** The log time of that command. */
-  readonly time: number;
+export interface Backup extends BackupContents<typeof FORMAT> {
   /** When it was taken, in milliseconds since 1970. Backups of release 0.2 have none. */
   readonly createdAt?: number;
-  readonly data: Uint8Array;
 }
 
 /** Returns the source of `handle.backup`. */

@@ -8,6 +8,7 @@ import type { Companion } from '@troupe/actors/internal';
 import { askCheck, type FallbackUse } from '@troupe/replication/internal';
 import { clientHost } from '@troupe/service-kit';
 import type { MembershipChange, RaftReply, RaftRequest } from '../index.ts';
+import { nodeChangesIn } from './client/membership-checks.ts';
 import type { RaftMember } from './member.ts';
 
 export function withJoinSnapshot(ctx: Context, state: RaftMember['State'], checks: Companion): Companion {
@@ -44,7 +45,6 @@ export function withJoinSnapshot(ctx: Context, state: RaftMember['State'], check
 }
 
 /** The core has not validated the change yet. A witness gets no state. */
-function adds(change: MembershipChange | undefined): boolean {
-  const changes = change?.kind === 'simple' ? [change.change] : change?.kind === 'joint' && change.changes;
-  return Array.isArray(changes) && changes.some((each) => each?.kind === 'add-voter' || each?.kind === 'add-learner');
+function adds(change: MembershipChange): boolean {
+  return nodeChangesIn(change).some(({ kind }) => kind === 'add-voter' || kind === 'add-learner');
 }

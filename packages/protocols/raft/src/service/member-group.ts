@@ -4,7 +4,7 @@ import type { AddMemberOptions, Lifetime, MemberGroup, MemberRole, RequestOption
 import { type Configuration, membersOf } from '../index.ts';
 import { confirmedStatus } from './client/membership-checks.ts';
 import type { Launcher } from './launcher.ts';
-import type { Membership } from './membership.ts';
+import { type Membership, roleOf } from './membership.ts';
 import type { Roster } from './roster.ts';
 
 const STATUS_MILLISECONDS = 1_000;
@@ -111,8 +111,4 @@ export class RaftMemberGroup implements MemberGroup {
     const deadline = host.now() + (options.timeout ?? Infinity);
     return () => ({ ...options, timeout: Math.max(0, deadline - host.now()) });
   }
-}
-
-function roleOf({ learners, witnesses }: Configuration, id: NodeId): MemberRole {
-  return witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
 }

@@ -6,7 +6,7 @@ import type { NodeId } from '@troupe/protocol';
 import { findMembers, type Lifetime, memberStatuses } from '@troupe/service-kit';
 import type { RecordKeeper } from '@troupe/service-kit/internal';
 import { membersOf, type RaftStatus } from '../index.ts';
-import type { MemberRef, Members } from './client/members.ts';
+import { answered, type MemberRef, type Members } from './client/members.ts';
 import { groupName } from './launcher.ts';
 import type { Roster } from './roster.ts';
 import { remoteStatuses } from './store-age.ts';
@@ -66,8 +66,7 @@ async function warnOfUnknownNames(
   for (const [id, ref] of await findMembers<MemberRef>(host, groupName(name)))
     if (!members.has(id)) members.add(id, ref);
   const answers = await memberStatuses(host, members.ids, {}, (id, timeout) => members.statusOf(id, timeout));
-  const statuses = [own, ...answers.values()].filter((status): status is RaftStatus => !(status instanceof Error));
-  const unknown = unknownTo(statuses);
+  const unknown = unknownTo([own, ...answered(answers)]);
   if (unknown.length === 0) return;
   host.log.warn(
     { name, unknown, members: membersOf(own.configuration) },

@@ -138,8 +138,7 @@ export class Membership {
     else if (this.members.find(id) !== where) this.roster.adopt(id, where);
     const { configuration } = await confirmedStatus(this.members, id, options).catch(unfinished);
     if (!membersOf(configuration).includes(id)) return await this.admit(id, as, options).catch(unfinished);
-    const { learners, witnesses } = configuration;
-    const role = witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
+    const role = roleOf(configuration, id);
     if (role === as || (role === 'learner' && as === 'voter')) return configuration;
     const message = `Cannot join ${id} as a ${as}: an earlier join has added it as a ${role}. Use handle.changeMembership.`;
     throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
@@ -216,6 +215,10 @@ export class Membership {
     for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
     return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
   }
+}
+
+export function roleOf({ learners, witnesses }: Configuration, id: NodeId): JoinRole {
+  return witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
 }
 
 /** Rethrows the error of a join that has already started or added its member, and so has had an effect. */

@@ -1,5 +1,6 @@
 /** The health and metrics of a Raft group that this process has started. */
 import type { NodeId } from '@troupe/protocol';
+import { majorityOf } from '@troupe/quorum';
 import {
   catchesUp,
   countLeaderChanges,
@@ -10,10 +11,8 @@ import {
 } from '@troupe/service-kit';
 import { membersBehind } from '@troupe/service-kit/internal';
 import { membersOf, type RaftStatus } from '../index.ts';
-import type { Members } from './client/members.ts';
+import { answered, type Members, type Statuses } from './client/members.ts';
 import type { RaftHandle } from './handle.ts';
-
-type Statuses = ReadonlyMap<NodeId, RaftStatus | Error>;
 
 export function monitorGroup(
   lifetime: Lifetime,
@@ -42,18 +41,15 @@ export function monitorGroup(
       // If an unresponsive member has used up the time, the others cannot be asked again.
       const goal = left < timeout / 4 ? Math.min(committed, earlierGoal) : committed;
       earlierGoal = committed;
-      behind = await followersBehind(lifetime, handle.roster.members, answersIn(statuses), leader, goal, left);
+      behind = await followersBehind(lifetime, handle.roster.members, answered(statuses), leader, goal, left);
     }
     return { isClustered, mustSurviveLoss: true, ...viewOf(statuses, behind, isCatchingUp) };
   };
   handle.checks.monitorGroup(storage, (timeout) => handle.roster.record.complete(inspect(timeout), timeout));
 }
 
-const answersIn = (statuses: Statuses): RaftStatus[] =>
-  [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
-
 const leaderIn = (statuses: Statuses): RaftStatus | undefined =>
-  answersIn(statuses)
+  answered(statuses)
     .filter(({ role }) => role === 'leader')
     .sort((a, b) => b.term - a.term)[0];
 
@@ -82,7 +78,7 @@ function viewOf(
   behind: ReadonlySet<NodeId>,
   isCatchingUp: ReturnType<typeof catchesUp>,
 ): Omit<GroupView, 'isClustered'> {
-  const answers = answersIn(statuses);
+  const answers = answered(statuses);
   const leader = leaderIn(statuses);
   const latest = leader ?? answers.toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex)[0];
   const problemOf = (id: NodeId): string | undefined => {
@@ -91,7 +87,8 @@ function viewOf(
   };
   const ids = latest === undefined ? [...statuses.keys()] : membersOf(latest.configuration);
   const { voters = ids, outgoing = [] } = latest?.configuration ?? {};
-  const spare = (half: readonly NodeId[]): number => half.filter((id) => !problemOf(id)).length - majorityOf(half);
+  const spare = (half: readonly NodeId[]): number =>
+    half.filter((id) => !problemOf(id)).length - majorityOf(half.length);
   // A joint configuration needs a majority of both halves, so the weaker one decides.
   const counted = outgoing.length > 0 && spare(outgoing) < spare(voters) ? outgoing : voters;
   const members = ids.map((id): MemberView => {
@@ -108,7 +105,5 @@ function viewOf(
   });
   // A quiescent group replaces a lost leader with the next request, so it is not without one.
   const sleeping = answers.every(({ isQuiescent }) => isQuiescent) ? latest?.leader : undefined;
-  return { members, quorum: majorityOf(counted), leader: leader?.self ?? sleeping ?? null };
+  return { members, quorum: majorityOf(counted.length), leader: leader?.self ?? sleeping ?? null };
 }
-
-const majorityOf = (voters: readonly NodeId[]): number => Math.floor(voters.length / 2) + 1;

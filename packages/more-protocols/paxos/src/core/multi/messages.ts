@@ -1,6 +1,6 @@
 /** The messages, requests, replies and machine commands of Multi-Paxos. */
 import type { NodeId, Ticks } from '@troupe/protocol';
-import type { LogIndex } from '@troupe/state-machine';
+import type { MachineCommand, MachineResult } from '@troupe/state-machine';
 import { type Ballot, isCount } from '../roles.ts';
 import type { Decree, Entry, Slot } from './log.ts';
 
@@ -108,24 +108,11 @@ export interface PaxosIndication {
 
 /** A command to the node's state machine. It has the same form as Raft's, so `machineOf` runs both. */
 export type PaxosCommand =
-  | {
-      readonly kind: 'apply';
-      readonly slot: Slot;
-      readonly commands: readonly { readonly index: LogIndex; readonly time: Ticks; readonly data: unknown }[];
-    }
-  | { readonly kind: 'query'; readonly queries: readonly unknown[] }
-  /** `goesOn` is true when the core asks again for a log snapshot that was not ready. */
-  | { readonly kind: 'snapshot'; readonly goesOn: boolean }
-  | { readonly kind: 'restore'; readonly data: Uint8Array };
+  | (Extract<MachineCommand, { kind: 'apply' }> & { readonly slot: Slot })
+  | Exclude<MachineCommand, { kind: 'apply' }>;
 
 /** The machine's result for a `PaxosCommand`. */
-export type PaxosResult =
-  | { readonly kind: 'applied'; readonly results: readonly unknown[] }
-  | { readonly kind: 'answered'; readonly answers: readonly unknown[] }
-  /** `data` is null if the log snapshot is not ready. */
-  | { readonly kind: 'snapshot'; readonly data: Uint8Array | null }
-  /** `data` is the same snapshot in a form that takes less memory. */
-  | { readonly kind: 'restored'; readonly data?: Uint8Array };
+export type PaxosResult = MachineResult;
 
 const isDecree = (decree: Decree): boolean =>
   isCount(decree?.time) && isCount(decree.bytes) && isCount(decree.barrier ?? 0) && Array.isArray(decree.commands);

@@ -3,13 +3,10 @@
  * its log has stopped growing, and the statuses of a majority can prove that one member has applied every command that
  * was acknowledged.
  */
-import type { NodeId } from '@troupe/protocol';
 import type { AskMember, MemberAnswer, MemberQuery } from '@troupe/replication';
 import { type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import type { RaftStatus } from '../../index.ts';
-import type { Members } from './members.ts';
-
-type Statuses = ReadonlyMap<NodeId, RaftStatus | Error>;
+import { answered, type Members, type Statuses } from './members.ts';
 
 const LOST = { kind: 'copy-lost' } as const;
 
@@ -58,8 +55,4 @@ function isMajority({ configuration: { voters, outgoing } }: RaftStatus, some: r
   return [voters, outgoing].every(
     (ids) => ids.length === 0 || 2 * some.filter(({ self }) => ids.includes(self)).length > ids.length,
   );
-}
-
-function answered(statuses: Statuses): RaftStatus[] {
-  return [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
 }

@@ -8,9 +8,14 @@ import type { RaftMember } from '../member.ts';
 import { type Outcome, RaftGroup } from './raft-group.ts';
 
 export type MemberRef = Ref<CoreProtocol<RaftMember>>;
+export type Statuses = ReadonlyMap<NodeId, RaftStatus | Error>;
 export type MembersHost = Scheduler & Pick<ClientHost, 'detached' | 'sleep'>;
 
 const POLL_MILLISECONDS = 10;
+
+/** Returns the statuses of the members that have answered. */
+export const answered = (statuses: Statuses): RaftStatus[] =>
+  [...statuses.values()].filter((status): status is RaftStatus => !(status instanceof Error));
 
 export class Members extends RaftGroup {
   private readonly host: MembersHost;
@@ -111,10 +116,10 @@ export class Members extends RaftGroup {
   }
 
   /** Returns the members according to the most advanced of these statuses, or to an earlier one if all are errors. */
-  configuredBy(statuses: ReadonlyMap<NodeId, RaftStatus | Error>): readonly NodeId[] {
-    const [latest] = [...statuses.values()]
-      .filter((status): status is RaftStatus => !(status instanceof Error))
-      .sort((one, other) => other.commitIndex - one.commitIndex || other.term - one.term);
+  configuredBy(statuses: Statuses): readonly NodeId[] {
+    const [latest] = answered(statuses).sort(
+      (one, other) => other.commitIndex - one.commitIndex || other.term - one.term,
+    );
     if (latest !== undefined) return membersOf(latest.configuration);
     return this.configured ?? (this.probedConfiguration === undefined ? [] : membersOf(this.probedConfiguration));
   }
