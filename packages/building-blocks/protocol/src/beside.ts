@@ -2,21 +2,18 @@
 
 import type { AnsweredAs, IsTied } from './answered.ts';
 import { assert, assertSynchronous } from './assert.ts';
-import type { Core } from './core.ts';
-import { DirectPort } from './direct-port.ts';
+import type { AnyCore, Core } from './core.ts';
 import type { Effects } from './effects.ts';
-import type { Event } from './event.ts';
+import type { AnyEvent } from './event.ts';
 import { needsCopies, needsNoCopies } from './hand-over.ts';
-import type { Name, ScopedName } from './name.ts';
-import { asRecord } from './part-port.ts';
+import type { Name, Scoped, ScopedName } from './name.ts';
+import { asRecord, DirectPort } from './part-port.ts';
 import { recoveryOf } from './part-recovery.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 /** Identifies one of the two cores passed to `beside`. */
 export type Side = 'left' | 'right';
 
-type AnyCore = Core<AnyShape>;
-type AnyEvent = Event<AnyShape>;
 type OnSide<At extends Side, Field extends string, Value> = [Value] extends [never]
   ? never
   : { readonly side: At } & { readonly [F in Field]: Value };
@@ -30,8 +27,6 @@ type Asked<At extends Side, Request> =
 type Tied<At extends Side, Request> = Request extends unknown
   ? AnsweredAs<Request, OnSide<At, 'request', Request>>
   : never;
-/** @internal */
-type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
 
 /** The shape of the core that `beside` returns. */
 export interface Beside<A extends CoreShape, B extends CoreShape> {
@@ -62,15 +57,8 @@ export function beside<A extends CoreShape, B extends CoreShape>(left: Core<A>, 
   return new BesideCore(left as unknown as AnyCore, right as unknown as AnyCore) as unknown as Core<Beside<A, B>>;
 }
 
-interface BesideState {
-  readonly left: unknown;
-  readonly right: unknown;
-}
-
-interface BesideDurable {
-  left: unknown;
-  right: unknown;
-}
+type BesideState = Beside<CoreShape, CoreShape>['State'];
+type BesideDurable = Beside<CoreShape, CoreShape>['Durable'];
 
 class BesideCore implements AnyCore {
   readonly name: string;

@@ -1,7 +1,7 @@
 /** The interface that every protocol implements. */
 import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
-import type { CoreShape } from './shape.ts';
+import type { AnyShape, CoreShape } from './shape.ts';
 
 /**
  * A protocol written as a pure, synchronous, sans-I/O state machine.
@@ -68,3 +68,5 @@ export interface Core<S extends CoreShape> {
    */
   readonly rejectsOlderCopy?: boolean;
 }
+
+export type AnyCore = Core<AnyShape>;

@@ -27,10 +27,7 @@ export function crashStop<S extends CoreShape>(core: Core<S>): Core<CrashStop<S>
   return new CrashStopCore(core as unknown as Core<AnyShape>) as unknown as Core<CrashStop<S>>;
 }
 
-interface CrashStopState {
-  readonly core: unknown;
-  crashed: boolean;
-}
+type CrashStopState = CrashStop<CoreShape>['State'];
 
 class CrashStopCore implements Core<AnyShape> {
   readonly name: string;

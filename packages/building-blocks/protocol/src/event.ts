@@ -1,7 +1,7 @@
 /** The events that a core can receive. */
 import type { Brand, NodeId, Ticks } from './brand.ts';
 import type { Name } from './name.ts';
-import type { CoreShape } from './shape.ts';
+import type { AnyShape, CoreShape } from './shape.ts';
 
 /** @internal */
 type When<Payload, E> = [Payload] extends [never] ? never : E;
@@ -27,6 +27,8 @@ export type Event<S extends CoreShape> =
   | When<S['Result'], AppliedEvent<S['Token'], S['Result']>>
   | When<S['LowerIndication'], IndicationEvent<S['LowerIndication']>>
   | When<S['LowerReply'], RepliedEvent<S['Token'], S['LowerReply']>>;
+
+export type AnyEvent = Event<AnyShape>;
 
 /** The first event of every incarnation. `restarted` is true if this node has had an earlier incarnation. */
 export interface StartEvent {

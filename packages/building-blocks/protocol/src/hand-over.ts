@@ -2,9 +2,9 @@
  * Copies values when a core hands them over. A layer of a stack can handle several events before its effects run, and a
  * record can wait for the disk. By then the core may have changed an object that the value shares with its state.
  */
-import { DirectPort } from './direct-port.ts';
 import type { RequestId } from './event.ts';
 import type { Name } from './name.ts';
+import { DirectPort } from './part-port.ts';
 import { copyValue } from './value-copy.ts';
 
 const trusted = new WeakSet<object>();

@@ -2,13 +2,12 @@
 import type { AnsweredAs, IsTied } from './answered.ts';
 import { assert, assertOption, assertSynchronous } from './assert.ts';
 import { compareIds, type Ticks } from './brand.ts';
-import type { Core } from './core.ts';
-import { DirectPort } from './direct-port.ts';
+import type { AnyCore, Core } from './core.ts';
 import type { Label } from './durability-gate.ts';
 import type { Effects } from './effects.ts';
-import type { Event, RequestEvent } from './event.ts';
+import type { AnyEvent, RequestEvent } from './event.ts';
 import { type KeyedName, labelOf, type Name } from './name.ts';
-import { asRecord } from './part-port.ts';
+import { asRecord, DirectPort } from './part-port.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 /**
@@ -79,8 +78,6 @@ export type KeyedRecord<Record> =
   | { readonly kind: 'removed'; readonly key: string }
   | { readonly kind: 'retired'; readonly below: number };
 
-type AnyCore = Core<AnyShape>;
-type AnyEvent = Event<AnyShape>;
 /** @internal */
 type WithKey<Field extends string, Value> = [Value] extends [never]
   ? never

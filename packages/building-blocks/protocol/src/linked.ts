@@ -1,12 +1,12 @@
 /** The `linked` operator, which routes a core's messages through a link layer. */
 import { assert, assertSynchronous } from './assert.ts';
 import type { NodeId } from './brand.ts';
-import type { Core } from './core.ts';
+import type { AnyCore, Core } from './core.ts';
 import { createGate, type DurabilityGate, passGate, persistEnded, persistStarted } from './durability-gate.ts';
 import type { Effects } from './effects.ts';
-import type { Event, RequestId } from './event.ts';
+import type { AnyEvent, RequestId } from './event.ts';
 import { ExchangeQueue } from './exchange-queue.ts';
-import { labelOf, type Name, type ScopedName } from './name.ts';
+import { labelOf, type Name, type Scoped, type ScopedName } from './name.ts';
 import { PartPort } from './part-port.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
@@ -24,10 +24,6 @@ export interface LinkIndication<Message> {
   readonly message: Message;
 }
 
-type AnyCore = Core<AnyShape>;
-type AnyEvent = Event<AnyShape>;
-/** @internal */
-type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
 /** @internal */
 type InPart<Part extends string, Value> = [Value] extends [never]
   ? never
@@ -80,16 +76,9 @@ const CORE = 0;
 const LINK = 1;
 const PERSIST_FAILED = 'a send whose persist failed';
 
-interface LinkedState {
-  readonly core: unknown;
-  readonly link: unknown;
-  readonly gate: DurabilityGate<LinkRequest<unknown>>;
-}
-
-interface LinkedDurable {
-  core: unknown;
-  link: unknown;
-}
+type LinkedState = Linked<CoreShape, CoreShape>['State'];
+type LinkedDurable = Linked<CoreShape, CoreShape>['Durable'];
+type LinkedRecord = Linked<CoreShape, CoreShape>['Record'];
 
 class LinkedCore implements AnyCore {
   readonly name: string;
@@ -181,11 +170,6 @@ class LinkedCore implements AnyCore {
       else this.#queue.out.ignore(PERSIST_FAILED);
     }
   }
-}
-
-interface LinkedRecord {
-  readonly part: 'core' | 'link';
-  readonly record: unknown;
 }
 
 class CorePort extends PartPort {

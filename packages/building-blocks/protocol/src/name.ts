@@ -14,6 +14,9 @@ export interface ScopedName<Inner extends Name = Name> {
   readonly name: Inner;
 }
 
+/** @internal */
+export type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
+
 /**
  * A name that belongs to one instance of a `keyed` core. The generation keeps a late timeout or acknowledgement from
  * reaching a newer instance with the same key.

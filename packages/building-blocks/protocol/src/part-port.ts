@@ -1,4 +1,4 @@
-/** The base class for an operator's wrapper around `out`. */
+/** The base classes for an operator's wrapper around `out`. */
 import { assert } from './assert.ts';
 import type { NodeId, Ticks } from './brand.ts';
 import type { Core } from './core.ts';
@@ -84,6 +84,22 @@ export abstract class PartPort implements Effects<AnyShape> {
 
   ignore(reason: string): void {
     this.out.ignore(reason);
+  }
+}
+
+/** A port that writes directly to the operator's own `out`, without an `ExchangeQueue`. */
+export abstract class DirectPort extends PartPort {
+  #out: Effects<AnyShape> | undefined;
+
+  /** Directs effects to `out` for the step that is about to run. */
+  onto(out: Effects<AnyShape>): this {
+    this.#out = out;
+    return this;
+  }
+
+  protected override get out(): Effects<AnyShape> {
+    assert(this.#out !== undefined, 'effects to be emitted within a step');
+    return this.#out;
   }
 }
 

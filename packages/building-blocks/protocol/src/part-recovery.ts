@@ -1,8 +1,7 @@
 /** Combines `progress`, `rebuild` and `rejectsOlderCopy` for an operator that keeps the state of each part under a key. */
-import type { Core } from './core.ts';
+import type { AnyCore } from './core.ts';
 import type { AnyShape } from './shape.ts';
 
-type AnyCore = Core<AnyShape>;
 type Recovery = Pick<AnyCore, 'progress' | 'rebuild' | 'rejectsOlderCopy'>;
 
 /**

@@ -15,6 +15,8 @@ export const PLAIN_DEPTH_MAX = 200;
 /** The number of path segments shown in an error message. The path into a cycle is long and repetitive. */
 const PATH_SHOWN_MAX = 10;
 
+/** The keys that lead from the root to a value. Its length is the value's depth. */
+type Path = (string | number)[];
 type View = ArrayBufferView & ArrayLike<number | bigint>;
 
 /** This method works on every kind of typed array. */
@@ -26,7 +28,7 @@ const copyOf = Uint8Array.prototype.slice;
  * @throws TROUPE_NOT_PLAIN_DATA with the path to the first part that is not plain data.
  */
 export function clonePlain<T>(value: T): T {
-  return clone(value, [], 0) as T;
+  return clone(value, []) as T;
 }
 
 /**
@@ -36,15 +38,15 @@ export function clonePlain<T>(value: T): T {
  * @throws TROUPE_NOT_PLAIN_DATA with the path to the first part that is not plain data.
  */
 export function fingerprint(value: unknown): string {
-  return print(value, [], 0);
+  return print(value, []);
 }
 
-function clone(value: unknown, path: (string | number)[], depth: number): unknown {
+function clone(value: unknown, path: Path): unknown {
   if (typeof value !== 'object' || value === null) return primitive(value, path);
-  const kind = kindOf(value, path, depth);
+  const kind = kindOf(value, path);
   const child = (part: unknown, at: string | number) => {
     path.push(at);
-    const copy = clone(part, path, depth + 1);
+    const copy = clone(part, path);
     path.pop();
     return copy;
   };
@@ -69,12 +71,12 @@ function clone(value: unknown, path: (string | number)[], depth: number): unknow
   }
 }
 
-function print(value: unknown, path: (string | number)[], depth: number): string {
+function print(value: unknown, path: Path): string {
   if (typeof value !== 'object' || value === null) return printPrimitive(primitive(value, path));
-  const kind = kindOf(value, path, depth);
+  const kind = kindOf(value, path);
   const child = (part: unknown, at: string | number) => {
     path.push(at);
-    const text = print(part, path, depth + 1);
+    const text = print(part, path);
     path.pop();
     return text;
   };
@@ -107,17 +109,16 @@ function printPrimitive(value: unknown): string {
   return Object.is(value, -0) ? '-0' : String(value);
 }
 
-function primitive(value: unknown, path: readonly (string | number)[]): unknown {
+function primitive(value: unknown, path: Readonly<Path>): unknown {
   if (typeof value === 'function' || typeof value === 'symbol') throw notPlain(path, typeof value);
   return value;
 }
 
 function kindOf(
   value: object,
-  path: readonly (string | number)[],
-  depth: number,
+  path: Readonly<Path>,
 ): 'array' | 'buffer' | 'view' | 'map' | 'set' | 'instance' | 'record' {
-  if (depth > PLAIN_DEPTH_MAX) throw notPlain(path, 'a cycle, or data too deep');
+  if (path.length > PLAIN_DEPTH_MAX) throw notPlain(path, 'a cycle, or data too deep');
   if (Array.isArray(value)) return 'array';
   const prototype = localPrototypeOf(value);
   if (prototype === Object.prototype || prototype === null) return 'record';
@@ -129,7 +130,7 @@ function kindOf(
   throw notPlain(path, `an instance of ${prototype.constructor?.name}`);
 }
 
-function notPlain(path: readonly (string | number)[], got: string): TroupeError {
+function notPlain(path: Readonly<Path>, got: string): TroupeError {
   const shown =
     path
       .slice(0, PATH_SHOWN_MAX)

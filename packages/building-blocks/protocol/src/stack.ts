@@ -1,17 +1,15 @@
 /** The `stack` operator, which layers one core on top of another. */
 import { assert, assertSynchronous } from './assert.ts';
-import type { Core } from './core.ts';
+import type { AnyCore, Core } from './core.ts';
 import type { Effects } from './effects.ts';
-import type { Event, RequestId } from './event.ts';
+import type { AnyEvent, RequestId } from './event.ts';
 import { ExchangeQueue } from './exchange-queue.ts';
 import { CopyingPort, needsCopies, needsNoCopies } from './hand-over.ts';
-import type { Name, ScopedName } from './name.ts';
+import type { Name, Scoped, ScopedName } from './name.ts';
 import { asRecord, PartPort } from './part-port.ts';
 import { recoveryOf } from './part-recovery.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
-type AnyCore = Core<AnyShape>;
-type AnyEvent = Event<AnyShape>;
 /** @internal */
 type Tuple = readonly CoreShape[];
 /** @internal */
@@ -26,8 +24,6 @@ type Options<T extends Tuple> = T extends readonly [infer F extends CoreShape, .
 type Tagged<Field extends string, Value> = [Value] extends [never]
   ? never
   : { readonly layer: number } & { readonly [F in Field]: Value };
-/** @internal */
-type Scoped<N extends Name> = [N] extends [never] ? never : ScopedName<N>;
 
 /** The layers of a core as a tuple, top first. A core that is not a stack has one layer. */
 export type LayersOf<S extends CoreShape> = S extends { readonly Layers: infer T extends Tuple } ? T : readonly [S];

@@ -1,10 +1,9 @@
 /** The `unkeyed` operator, which shares one core among all instances of a `keyed` core. */
 import { assertSynchronous } from './assert.ts';
 import type { Core } from './core.ts';
-import { DirectPort } from './direct-port.ts';
 import type { Effects } from './effects.ts';
 import type { Event } from './event.ts';
-import type { Name } from './name.ts';
+import { ForwardingPort } from './hand-over.ts';
 import type { AnyShape, CoreShape } from './shape.ts';
 
 /** @internal */
@@ -53,11 +52,7 @@ class UnkeyedCore implements Core<AnyShape> {
   }
 }
 
-class AllKeysPort extends DirectPort {
-  protected override scope(name: Name): Name {
-    return name;
-  }
-
+class AllKeysPort extends ForwardingPort {
   protected override tag(field: string, value: unknown): unknown {
     return field === 'indication' ? { key: null, indication: value } : value;
   }
