@@ -32,7 +32,7 @@ export abstract class Caller {
   /** The number of calls of `run` on the stack. */
   depth = 0;
   /** Exists only under the earlier defaults, which infer the owner of a tell. */
-  readonly legacy: CallerHistory<Caller> | undefined;
+  readonly legacy: CallerHistory | undefined;
   /** Whether abandoning the code has cost it a call, a message or a lease. */
   protected wasBlocked = false;
   private hasEnded = false;
@@ -41,7 +41,7 @@ export abstract class Caller {
   private listeners: Set<() => void> | undefined = undefined;
 
   constructor(kernel: Pick<BareKernel, 'use'>) {
-    this.legacy = kernel.use(NodeHistory).begin<Caller>(this);
+    this.legacy = kernel.use(NodeHistory).begin(this);
   }
 
   /** Makes a node check the caller of each message to an actor, and of each request to a service. */

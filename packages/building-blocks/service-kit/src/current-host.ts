@@ -1,6 +1,6 @@
 import type { Disk } from '@troupe/actors';
 import { currentProcess } from '@troupe/actors/host';
-import { currentDisk } from './volumes/current-disk.ts';
+import { localDisk } from '@troupe/storage';
 
 /** The environment of a function that runs without a system, such as `raft.recover`. */
 export interface OfflineHost {
@@ -21,4 +21,9 @@ const REAL_MACHINE = {
 export function currentHost(): OfflineHost {
   const { clock, log } = currentProcess()?.host ?? REAL_MACHINE;
   return { disk: currentDisk(), log, wall: () => clock.wall() };
+}
+
+/** Returns the disk for code that has no host, such as `bootstrap`: that of the simulated process, or the real one. */
+export function currentDisk(): Disk {
+  return currentProcess()?.host.disk ?? localDisk;
 }

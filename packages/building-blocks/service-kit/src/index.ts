@@ -27,6 +27,7 @@ export {
   type EntityOwner,
   type Scheduler,
 } from './client-host.ts';
+export { currentDisk } from './current-host.ts';
 export type { CoreHandle, CoreRequestOptions, RepeatSettings } from './define/core-handle.ts';
 export {
   defineService,
@@ -85,7 +86,6 @@ export { checkReleaseOptions, checkRequestOptions, type RequestOptions, TIMEOUT_
 export { randomSecret } from './secret.ts';
 export { attachService, closeWhenReplaced, mustRunDefinition, ServiceHandle, startService } from './service-handle.ts';
 export type { ShutdownPhase } from './shutdown-hooks.ts';
-export { currentDisk } from './volumes/current-disk.ts';
 export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';
 export { locationOf, type OpenVolume, type StoreLocation } from './volumes/location.ts';
 export { type LockedTable, lockTable } from './volumes/locked-table.ts';

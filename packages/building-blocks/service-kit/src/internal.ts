@@ -16,7 +16,6 @@ export { type GroupRecord, isReport, type RecordReport } from './groups/group-re
 export { RESTART_BACKOFF } from './groups/member-actors.ts';
 export { toleratedCopies } from './groups/older-copies.ts';
 export { askPresences } from './groups/presence.ts';
-export { checkExclusion } from './groups/private-service.ts';
 export { RECORD_FILE } from './groups/record-file.ts';
 export { RecordKeeper } from './groups/record-keeper.ts';
 export type { ReportChannel } from './groups/record-peers.ts';
@@ -28,6 +27,7 @@ export { type Progress, trackProgress } from './monitoring/member-progress.ts';
 export { setMemoryAlarm, watchMemoryAlarms } from './monitoring/memory-alarm.ts';
 export { MemoryGuard, memoryFull } from './monitoring/memory-guard.ts';
 export { monitorRestored } from './monitoring/service-monitor.ts';
+export { checkExclusion } from './options.ts';
 export { restoredOptions } from './restored-service.ts';
 export {
   type RetryOptions,

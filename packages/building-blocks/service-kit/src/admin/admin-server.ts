@@ -139,14 +139,7 @@ function serverOf(
     if (request.kind === 'compare') return await compare(handle);
     const { method, member } = request;
     if (!MEMBER_METHODS.includes(method)) throw optionInvalid('method', `one of ${MEMBER_METHODS.join(', ')}`, method);
-    if (!(method in handle))
-      throw serviceError(
-        'TROUPE_SERVICE_UNSUPPORTED',
-        `'${service}' does not run on Raft.`,
-        { service },
-        undefined,
-        'invalid',
-      );
+    if (!(method in handle)) throw doesNotRunOn('Raft', service);
     const changes = handle as unknown as MemberChanges;
     if (method !== 'listMembers') {
       log.warn({ service, method, member }, 'an administrator changes the members');
@@ -158,8 +151,12 @@ function serverOf(
 
 function compare(handle: DurableHandle & Partial<Pick<ReplicatedHandle, 'compareReplicas'>>): Promise<unknown> {
   if (handle.compareReplicas !== undefined) return handle.compareReplicas();
-  const message = `'${handle.name}' does not run on Raft or Paxos.`;
-  throw serviceError('TROUPE_SERVICE_UNSUPPORTED', message, { service: handle.name }, undefined, 'invalid');
+  throw doesNotRunOn('Raft or Paxos', handle.name);
+}
+
+function doesNotRunOn(protocols: string, service: string): Error {
+  const message = `'${service}' does not run on ${protocols}.`;
+  return serviceError('TROUPE_SERVICE_UNSUPPORTED', message, { service }, undefined, 'invalid');
 }
 
 export function notAllowed(command: AdminCommand, service: string | undefined): Error {

@@ -3,10 +3,11 @@
  * which backup they came from, so a later start with the same option opens them, and any other data is an error.
  */
 import { dirname } from 'node:path';
-import { type Disk, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { type Disk, mustHaveOnly } from '@troupe/actors';
 import type { ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
-import type { StorageOption } from '../groups/placement.ts';
+import { mustBeName, type StorageOption } from '../groups/placement.ts';
+import { mustBeInteger } from '../options.ts';
 import { type BackupSubject, type Contents, type Header, readPage, verifyBackup } from './backup-format.ts';
 import { MARGIN_MIN, RestoredCounters } from './restored-counters.ts';
 
@@ -135,11 +136,9 @@ export function restoreOptionsOf(storage: StorageOption, name: string): Required
   const options = typeof given === 'string' ? { file: given } : given;
   mustHaveOnly('storage.restore', options, ['file', 'margin', 'from']);
   const { file, margin = MARGIN.min, from = name } = options;
-  for (const [option, value] of Object.entries({ file, from }))
-    if (typeof value !== 'string' || value === '')
-      throw optionInvalid(`storage.restore.${option}`, 'a string that is not empty', value);
-  if (!Number.isSafeInteger(margin) || margin < MARGIN.min || margin > MARGIN.max)
-    throw optionInvalid('storage.restore.margin', `an integer from ${MARGIN.min} to ${MARGIN.max}`, margin);
+  mustBeName('storage.restore.file', file);
+  mustBeName('storage.restore.from', from);
+  mustBeInteger('storage.restore.margin', margin, MARGIN.min, MARGIN.max);
   return { file, margin, from };
 }
 

@@ -5,6 +5,7 @@
  */
 import { join } from 'node:path';
 import type { Disk } from '@troupe/actors';
+import type { OfflineHost } from '../current-host.ts';
 import { serviceError } from '../errors.ts';
 import { readText, writeDurably } from '../volumes/durable-file.ts';
 
@@ -27,12 +28,6 @@ export interface CounterSource {
   /** When it was copied, in milliseconds since 1970. */
   readonly createdAt?: number | undefined;
   readonly margin?: number;
-}
-
-interface Host {
-  readonly disk: Disk;
-  readonly log?: { warn(fields: object, message: string): void };
-  wall(): number;
 }
 
 /** @internal How one restore or recovery raises counters. */
@@ -69,7 +64,7 @@ export class RestoredCounters {
    *
    * @throws (rejects) TROUPE_RESTORE_MISMATCH if the clock is centuries ahead
    */
-  async chooseTime(host: Host): Promise<number> {
+  async chooseTime(host: OfflineHost): Promise<number> {
     const { directory, createdAt = TIME_MIN } = this.source;
     const file = directory === undefined ? undefined : join(directory, LAST_RESTORE.name);
     const known = Math.max(createdAt - SKEW_MAX, file === undefined ? 0 : await readTime(host.disk, file));
@@ -80,7 +75,7 @@ export class RestoredCounters {
       throw serviceError('TROUPE_RESTORE_MISMATCH', message, { time });
     }
     if (now < known)
-      host.log?.warn({ now, known }, 'the clock is behind the backup or an earlier restore, so counters skip ahead');
+      host.log.warn({ now, known }, 'the clock is behind the backup or an earlier restore, so counters skip ahead');
     const text = `${JSON.stringify({ version: LAST_RESTORE.version, time })}\n`;
     if (file !== undefined) await writeDurably(host.disk, file, text).catch(() => {});
     return (this.time = time);

@@ -7,19 +7,10 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { Defaults } from '@troupe/actors/internal';
+import type { Caller } from '../caller.ts';
 
 /** A run remembers its tells through this many refs, and ignores further ones. */
 const USED_REFS_MAX = 16;
-
-/** The part of a `Caller` that its history reads. */
-interface Run<C extends Run<C>> {
-  readonly hasFailed: boolean;
-  readonly isAbandoned: boolean;
-  readonly isRunning: boolean;
-  readonly handler: object | undefined;
-  readonly depth: number;
-  readonly legacy: CallerHistory<C> | undefined;
-}
 
 /** The callers of one node. */
 export class NodeHistory {
@@ -36,12 +27,12 @@ export class NodeHistory {
     this.rule = kernel.use(Defaults).get('tellOwner');
   }
 
-  begin<C extends Run<C>>(run: C): CallerHistory<C> | undefined {
+  begin(run: Caller): CallerHistory | undefined {
     return this.rule === 'named' ? undefined : new CallerHistory(this, run);
   }
 
   /** Chooses among the owner of a ref, the owner of a signal, and the caller in the async context. */
-  callerOf<C extends Run<C>>(owner: C | undefined, named: C | undefined, ambient: C | undefined): C | undefined {
+  callerOf(owner: Caller | undefined, named: Caller | undefined, ambient: Caller | undefined): Caller | undefined {
     if (this.rule === 'async context') return ambient;
     const guess = named ?? (ambient?.legacy?.isInherited ? undefined : ambient);
     return owner?.legacy?.keepsCall(guess?.legacy, ambient !== undefined) ? owner : guess;
@@ -49,9 +40,9 @@ export class NodeHistory {
 }
 
 /** When one caller ran, and how it used its refs. */
-export class CallerHistory<C extends Run<C>> {
+export class CallerHistory {
   readonly node: NodeHistory;
-  private readonly run: C;
+  private readonly run: Caller;
   private readonly startedAt: number;
   /** 0 until the event has happened. */
   private abandonedAt = 0;
@@ -63,7 +54,7 @@ export class CallerHistory<C extends Run<C>> {
   /** The refs of this run through which it has sent a tell in its own async context. */
   private usedRefs: object[] | undefined = undefined;
 
-  constructor(node: NodeHistory, run: C) {
+  constructor(node: NodeHistory, run: Caller) {
     this.node = node;
     this.run = run;
     this.startedAt = node.time;
@@ -91,7 +82,7 @@ export class CallerHistory<C extends Run<C>> {
   }
 
   /** Records a tell through a ref that this run has made. */
-  onTell(ref: object, ambient: C | undefined): void {
+  onTell(ref: object, ambient: Caller | undefined): void {
     const { handler, hasFailed, isAbandoned } = this.run;
     if (ambient === this.run) {
       const used = (this.usedRefs ??= []);
@@ -101,7 +92,7 @@ export class CallerHistory<C extends Run<C>> {
   }
 
   /** Whether a call through this run's ref belongs to this run, and not to `guess`. */
-  keepsCall(guess: CallerHistory<C> | undefined, hasContext: boolean): boolean {
+  keepsCall(guess: CallerHistory | undefined, hasContext: boolean): boolean {
     const { isRunning, isAbandoned, hasFailed } = this.run;
     if (isRunning) return guess === undefined || !this.lendsRefTo(guess);
     if (!(isAbandoned || hasFailed)) return false;
@@ -113,14 +104,14 @@ export class CallerHistory<C extends Run<C>> {
   }
 
   /** Whether `other` is a running handler that may have found this run's ref in a cache. */
-  mayLendTo(other: C): boolean {
+  mayLendTo(other: Caller): boolean {
     return (
       other !== this.run && other.handler !== undefined && other.isRunning && other.legacy?.lacksRefsOf(this) === true
     );
   }
 
   /** Whether there is evidence that `borrower` took the ref from a cache. Code that fills a cache also uses it. */
-  hasCached(ref: object, borrower: C): boolean {
+  hasCached(ref: object, borrower: Caller): boolean {
     const { handler } = this.run;
     if (handler !== undefined && this.node.refCachers.has(handler)) return true;
     return (this.isFirstRefMaker || borrower.handler === handler) && this.usedRefs?.includes(ref) === true;
@@ -132,7 +123,7 @@ export class CallerHistory<C extends Run<C>> {
   }
 
   /** Returns the caller of a request through a handle that this run has attached. */
-  handleUser(ambient: C | undefined): C | undefined {
+  handleUser(ambient: Caller | undefined): Caller | undefined {
     const { node, run } = this;
     if (node.rule === 'async context') return ambient;
     if (run.isRunning) return run;
@@ -150,14 +141,14 @@ export class CallerHistory<C extends Run<C>> {
   }
 
   /** Whether a later run of the same handler uses this run's ref instead of making its own. */
-  private lendsRefTo(other: CallerHistory<C>): boolean {
+  private lendsRefTo(other: CallerHistory): boolean {
     const { handler, isRunning, depth } = other.run;
     if (handler === undefined || handler !== this.run.handler || !isRunning) return false;
     return (this.isFirstRefMaker || depth > 0) && other.lacksRefsOf(this);
   }
 
   /** Whether the owner's refs existed before this code started, and this code has made none. */
-  private lacksRefsOf(owner: CallerHistory<C>): boolean {
+  private lacksRefsOf(owner: CallerHistory): boolean {
     return this.startedAfter(owner.lastRefAt) && this.refCount === 0;
   }
 

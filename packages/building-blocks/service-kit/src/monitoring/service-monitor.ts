@@ -1,5 +1,4 @@
 /** Connects a service to the registry of its node, which `system.health`, `system.services` and telemetry read. */
-import { System } from '@troupe/actors';
 import { type HealthCheck, type Labels, Monitor, type Series, type ServiceEntry } from '@troupe/actors/host';
 import type { Cancel, ClientHost } from '../client-host.ts';
 import type { GroupName } from '../groups/member-actors.ts';
@@ -10,8 +9,7 @@ import { hasService, restoredIn } from '../restored-service.ts';
 import { markInUse } from '../volumes/directories-in-use.ts';
 import { groupFindings, membersIn } from './group-health.ts';
 
-const monitorOf = ({ owner }: ClientHost): Monitor =>
-  (owner instanceof System ? owner : owner.cell).kernel.use(Monitor);
+const monitorOf = ({ kernel }: ClientHost): Monitor => kernel.use(Monitor);
 
 /** Lists a service until its lifetime closes. It counts as starting until the entry has a `status`. */
 export function registerService(lifetime: Lifetime, kind: string): ServiceEntry {

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import type { Disk } from '@troupe/actors';
-import { currentDisk } from './current-disk.ts';
+import { currentDisk } from '../current-host.ts';
 import { readText, writeDurably } from './durable-file.ts';
 import type { StoreLocation } from './location.ts';
 

@@ -2,7 +2,7 @@
 import type { Disk } from '@troupe/actors';
 import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
 import type { Volume } from '@troupe/storage';
-import { currentDisk } from './current-disk.ts';
+import { currentDisk } from '../current-host.ts';
 import type { OpenVolume, StoreLocation } from './location.ts';
 import { readOrigin, writeOrigin } from './origin.ts';
 import { mustHaveOwnDirectory } from './own-directory.ts';
