@@ -5,16 +5,10 @@ import { storageError } from './errors.ts';
 import type { BlobStatus, LogStore, StoreBatch } from './store.ts';
 
 /** The implementation of a store. It receives only validated batches and ranges. */
-export interface StoreState {
-  readonly name: string;
-  readonly firstIndex: number;
-  readonly lastIndex: number;
+export interface StoreState
+  extends Pick<LogStore, 'name' | 'firstIndex' | 'lastIndex' | 'get' | 'names' | 'blobs' | 'chunk'> {
   entries(from: number, to: number, bytesMax: number): Uint8Array[];
-  get(name: string): Uint8Array | undefined;
-  names(): readonly string[];
   blob(name: string): BlobStatus | undefined;
-  blobs(): readonly BlobStatus[];
-  chunk(blob: string, index: number): Uint8Array | undefined;
   apply(batch: StoreBatch): void;
 }
 

@@ -46,6 +46,15 @@ export function foreignOwner(path: string, expected: string, owner: string): Tro
   );
 }
 
+/** Creates the error for damaged data. `got` is a noun phrase that describes the damage. */
+export function corrupt(path: string, got: string): TroupeError {
+  return storageError(
+    'TROUPE_STORAGE_CORRUPT',
+    `The volume at ${path} is damaged: found ${got}. Keep the files, then restore the last backup or let the member rejoin from its peers.`,
+    { path },
+  );
+}
+
 /** Creates the error for a volume or table on a full disk. */
 export function diskFull(path: string, cause?: unknown): TroupeError {
   return storageError(

@@ -7,15 +7,11 @@ import type { StorageErrorCode } from '../errors.ts';
 import { OpenStores } from '../open-stores.ts';
 import type { StoreBatch, SyncOptions, Volume } from '../store.ts';
 import { volumeEnded } from '../volume-errors.ts';
-import type { Commits } from './commits.ts';
-import type { Environment } from './environment.ts';
+import type { CommitParts, Commits } from './commits.ts';
 import { LmdbStore } from './lmdb-store.ts';
 import type { ReadContent } from './log-state.ts';
 
-export interface VolumeParts {
-  readonly path: string;
-  readonly owner: string;
-  readonly environment: Environment;
+export interface VolumeParts extends Omit<CommitParts, 'epoch'> {
   readonly commits: Commits;
   readonly read: ReadContent;
   readonly stores: readonly LmdbStore[];

@@ -1,7 +1,7 @@
 /** Builds the stores of a volume from its records, verifying every checksum and the continuity of every log. */
 
-import type { TroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
+import { corrupt } from '../volume-errors.ts';
 import { BlobState } from './blob-state.ts';
 import { LmdbStore } from './lmdb-store.ts';
 import type { ReadContent } from './log-state.ts';
@@ -117,14 +117,6 @@ function readHead(path: string, content: Buffer): Pick<VolumeContent, 'owner' | 
       { path, expected: FORMAT, format },
     );
   return { owner, journal };
-}
-
-export function corrupt(path: string, got: string): TroupeError {
-  return storageError(
-    'TROUPE_STORAGE_CORRUPT',
-    `The volume at ${path} is damaged: found ${got}. Keep the files, then restore the last backup or let the member rejoin from its peers.`,
-    { path },
-  );
 }
 
 /** Converts a `PageDamage` to a storage error. Returns other errors unchanged. */

@@ -3,8 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { basename, join } from 'node:path';
 import { testDirectory } from '@troupe/test/directories';
 import { expect, it, vi } from 'vitest';
-import { diskFull } from '../volume-errors.ts';
-import { corrupt } from './load-stores.ts';
+import { corrupt, diskFull } from '../volume-errors.ts';
 import { openVolume } from './open-volume.ts';
 import { place } from './place.ts';
 

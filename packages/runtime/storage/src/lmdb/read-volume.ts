@@ -7,9 +7,9 @@
 
 import { closeSync, fstatSync, fsyncSync, openSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { diskFailed, volumeMissing } from '../volume-errors.ts';
+import { corrupt, diskFailed, volumeMissing } from '../volume-errors.ts';
 import type { Environment } from './environment.ts';
-import { corrupt, damaged, loadStores, type VolumeContent } from './load-stores.ts';
+import { damaged, loadStores, type VolumeContent } from './load-stores.ts';
 import type { ReadContent } from './log-state.ts';
 import { PageDamage, PageFile } from './page-file.ts';
 import { unseal } from './record.ts';

@@ -9,12 +9,12 @@
  * 4. The batches are committed, and the volume stops referring to that journal. A later append has no effect.
  */
 
-import type { JournalBatch } from '../journal/batch-codec.ts';
 import { lastJournal } from '../journal/journal.ts';
-import { JournalDamage, takeJournal } from '../journal/read-journal.ts';
+import { takeJournal } from '../journal/read-journal.ts';
+import { corrupt } from '../volume-errors.ts';
 import type { Commits } from './commits.ts';
 import { LmdbStore } from './lmdb-store.ts';
-import { corrupt, type VolumeContent } from './load-stores.ts';
+import type { VolumeContent } from './load-stores.ts';
 import type { ReadContent } from './log-state.ts';
 
 /**
@@ -29,7 +29,7 @@ export async function recover(
 ): Promise<readonly LmdbStore[]> {
   if (journal === null) return stores;
   const byId = new Map(stores.map((store) => [store.id, store]));
-  for (const found of takenFrom(path, journal)) {
+  for (const found of takeJournal(path, journal)) {
     if (found.create !== undefined) byId.set(found.store, new LmdbStore(found.store, found.create, read));
     const store = byId.get(found.store);
     if (store === undefined) throw corrupt(path, `a journal batch for the unknown store ${found.store}`);
@@ -53,13 +53,4 @@ export async function recover(
 export function assertNotStale(path: string, epoch: number): void {
   const last = lastJournal(path);
   if (last > epoch) throw corrupt(path, `a data file of epoch ${epoch} next to the journal of epoch ${last}`);
-}
-
-/** Takes over a journal, and returns its batches after the checkpoint. @throws TROUPE_STORAGE_CORRUPT */
-export function takenFrom(path: string, mark: NonNullable<VolumeContent['journal']>): JournalBatch[] {
-  try {
-    return takeJournal(path, mark);
-  } catch (error) {
-    throw error instanceof JournalDamage ? corrupt(path, error.message) : error;
-  }
 }

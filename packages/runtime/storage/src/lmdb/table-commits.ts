@@ -8,11 +8,11 @@
 
 import { assert } from '@troupe/protocol';
 import { appendBytes, Journal, removeJournals } from '../journal/journal.ts';
+import { takeJournal } from '../journal/read-journal.ts';
 import { diskFailed, diskFull, volumeEnded } from '../volume-errors.ts';
 import { type CommitParts, misplaced, reasonOf } from './commits.ts';
 import { wasOutOfSpace } from './disk-errors.ts';
 import { FENCE_KEY, type JournalMark, seal } from './record.ts';
-import { takenFrom } from './recover.ts';
 import { TableRows } from './table-rows.ts';
 import { VolumeFiles } from './volume-files.ts';
 
@@ -54,7 +54,7 @@ export class TableCommits {
   /** Replays the journal of an earlier opening into LMDB. `recover.ts` explains why that opening may still be running. */
   async recover(mark: JournalMark, validate: (key: Buffer) => void): Promise<void> {
     const found = new TableRows();
-    for (const { batch } of takenFrom(this.parts.path, mark))
+    for (const { batch } of takeJournal(this.parts.path, mark))
       for (const entry of batch.append?.entries ?? []) found.add(entry as Buffer, 0);
     found.writeTo({ put: validate, remove: validate });
     await this.transact(found);

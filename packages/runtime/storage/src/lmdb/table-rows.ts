@@ -7,6 +7,7 @@
 
 import type { TableChange } from '@troupe/actors/host';
 import { checkTableKey } from '../batch.ts';
+import { countBelow } from '../sorted-keys.ts';
 import type { Operations } from './log-state.ts';
 import { SEAL_BYTES, sealInto } from './record.ts';
 
@@ -119,7 +120,7 @@ export class TableRows {
     stored: (start: Buffer, end: Buffer, limit: number) => Buffer[],
   ): Buffer[] {
     const sorted = this.sortedKeys();
-    const [low, high] = [indexOf(sorted, start.toString('latin1')), indexOf(sorted, end.toString('latin1'))];
+    const [low, high] = [countBelow(sorted, start.toString('latin1')), countBelow(sorted, end.toString('latin1'))];
     if (low >= high) return stored(start, end, limit);
     const step = reverse ? -1 : 1;
     const keys: Buffer[] = [];
@@ -153,18 +154,7 @@ export class TableRows {
     const added = this.added.splice(0);
     if (this.sorted === undefined) this.sorted = [...this.rows.keys()].sort();
     else if (added.length > INSERTS_MAX) this.sorted = this.sorted.concat(added).sort();
-    else for (const name of added) this.sorted.splice(indexOf(this.sorted, name), 0, name);
+    else for (const name of added) this.sorted.splice(countBelow(this.sorted, name), 0, name);
     return this.sorted;
   }
-}
-
-/** Returns the index of the first name that is not smaller than `name`. */
-function indexOf(sorted: readonly string[], name: string): number {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((sorted[middle] as string) < name) low = middle + 1;
-    else high = middle;
-  }
-  return low;
 }

@@ -3,6 +3,7 @@
 import type { Table, TableChange } from '@troupe/actors/host';
 import { checkTableKey } from '../batch.ts';
 import type { StorageErrorCode } from '../errors.ts';
+import { countBelow } from '../sorted-keys.ts';
 import { diskFailed, diskFull, foreignOwner, volumeEnded } from '../volume-errors.ts';
 import type { Choose, Device } from './device.ts';
 
@@ -39,29 +40,18 @@ class Rows {
   apply(changes: readonly Change[]): void {
     for (const [key, value] of changes) {
       if (value === undefined) {
-        if (this.values.delete(key)) this.sorted.splice(this.indexOf(key), 1);
+        if (this.values.delete(key)) this.sorted.splice(countBelow(this.sorted, key), 1);
         continue;
       }
-      if (!this.values.has(key)) this.sorted.splice(this.indexOf(key), 0, key);
+      if (!this.values.has(key)) this.sorted.splice(countBelow(this.sorted, key), 0, key);
       this.values.set(key, value);
     }
   }
 
   keys(start: string, end: string, limit: number, reverse: boolean): string[] {
-    const [low, high] = [this.indexOf(start), this.indexOf(end)];
+    const [low, high] = [countBelow(this.sorted, start), countBelow(this.sorted, end)];
     if (reverse) return this.sorted.slice(Math.max(low, high - limit), high).reverse();
     return this.sorted.slice(low, Math.min(high, low + limit));
-  }
-
-  /** Returns the index of the first key that is not less than `key`. */
-  private indexOf(key: string): number {
-    let low = 0;
-    for (let high = this.sorted.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if ((this.sorted[middle] as string) < key) low = middle + 1;
-      else high = middle;
-    }
-    return low;
   }
 }
 
