@@ -22,16 +22,11 @@ nothing changes. Start a service on durableFifo or durableCausal with storage.jo
 `;
 
 export const accept: Command = {
-  name: NAME,
   summary: 'Accepts disk snapshots of all members of a group.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { json: { type: 'boolean' } },
-    });
-    if (positionals.length === 0 || positionals.includes('')) throw new UsageError(NAME, 'Expected a DIRECTORY.');
+    const { values, positionals } = parseArguments(NAME, args, {});
+    if (positionals.length === 0 || !positionals.every(Boolean)) throw new UsageError(NAME, 'Expected a DIRECTORY.');
     const found = new Set(positionals.flatMap((directory) => storesIn(resolve(directory), NAME)));
     const stores = [...found].filter((path) => existsSync(join(path, RECORD_FILE)));
     try {

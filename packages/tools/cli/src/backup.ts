@@ -2,7 +2,7 @@
 
 import { asAdministrator } from './admin.ts';
 import { type Command, integerOption, parseArguments, UsageError } from './command.ts';
-import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
+import { CONNECTION_FLAGS, CONNECTION_HELP } from './connection.ts';
 import { endingSignal } from './ending-signal.ts';
 
 const NAME = 'backup';
@@ -16,29 +16,23 @@ allowAdmin of troupe/service. To restore the backup, start the service with stor
 ${CONNECTION_HELP}`;
 
 export const backup: Command = {
-  name: NAME,
   summary: 'Backs up a service of a running cluster.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { ...CONNECTION_FLAGS, timeout: { type: 'string' } },
-    });
+    const { values, positionals } = parseArguments(NAME, args, { ...CONNECTION_FLAGS, timeout: { type: 'string' } });
     const [service, file, ...others] = positionals;
     if (!service || !file || others.length > 0)
       throw new UsageError(NAME, `Expected a SERVICE and a FILE, got '${positionals.join(' ')}'.`);
     const seconds = integerOption(NAME, '--timeout', values.timeout, 1, 1_000_000);
-    const isJson = values.json === true;
-    const showsProgress = !isJson && process.stderr.isTTY;
-    return await asAdministrator(NAME, connectionOf(NAME, values), isJson, async (client) => {
+    const showsProgress = !values.json && process.stderr.isTTY;
+    return await asAdministrator(NAME, values, async (client) => {
       const bytes = await client.backup(service, file, {
         signal: endingSignal(),
         onProgress: (progress) => showsProgress && process.stderr.write(`${progress.bytes} bytes copied\r`),
         ...(seconds !== undefined && { timeout: 1_000 * seconds }),
       });
       const text = `Wrote a backup of '${service}' to ${file} (${bytes} bytes).`;
-      process.stdout.write(`${isJson ? JSON.stringify({ ok: true, service, file, bytes }) : text}\n`);
+      process.stdout.write(`${values.json ? JSON.stringify({ ok: true, service, file, bytes }) : text}\n`);
       return 0;
     });
   },

@@ -50,7 +50,6 @@ interface Result {
 }
 
 export const bench: Command = {
-  name: 'bench',
   summary: 'Measures the throughput and latency of messages, a service or your own code.',
   help: HELP,
   async run(args) {
@@ -149,21 +148,16 @@ function table(troupe: Result, port: Result): string {
 
 function options(args: readonly string[]): { readonly seconds: number; readonly json: boolean } | ModuleOptions {
   const text = { type: 'string' } as const;
-  const { values, positionals } = parseArguments('bench', {
-    args,
-    allowPositionals: true,
-    options: {
-      seconds: text,
-      nodes: text,
-      concurrency: text,
-      payload: text,
-      rate: text,
-      storage: text,
-      timeout: text,
-      html: text,
-      compare: text,
-      json: { type: 'boolean', default: false },
-    },
+  const { values, positionals } = parseArguments('bench', args, {
+    seconds: text,
+    nodes: text,
+    concurrency: text,
+    payload: text,
+    rate: text,
+    storage: text,
+    timeout: text,
+    html: text,
+    compare: text,
   });
   const seconds = Number(values.seconds ?? SECONDS_DEFAULT);
   if (!(seconds > 0 && seconds <= SECONDS_MAX))

@@ -55,7 +55,6 @@ Exit codes:
 `;
 
 export const check: Command = {
-  name: NAME,
   summary: 'Checks a recorded history against a consistency model.',
   help: HELP,
   async run(args) {
@@ -106,19 +105,14 @@ interface CheckArguments {
 }
 
 function readOptions(args: readonly string[]): CheckArguments {
-  const { values, positionals } = parseArguments(NAME, {
-    args,
-    allowPositionals: true,
-    options: {
-      model: { type: 'string' },
-      format: { type: 'string', default: 'auto' },
-      initial: { type: 'string' },
-      keyed: { type: 'boolean', default: false },
-      'failed-cas': { type: 'string', default: 'did-not-happen' },
-      budget: { type: 'string', default: String(BUDGET_SECONDS) },
-      html: { type: 'string' },
-      json: { type: 'boolean', default: false },
-    },
+  const { values, positionals } = parseArguments(NAME, args, {
+    model: { type: 'string' },
+    format: { type: 'string', default: 'auto' },
+    initial: { type: 'string' },
+    keyed: { type: 'boolean', default: false },
+    'failed-cas': { type: 'string', default: 'did-not-happen' },
+    budget: { type: 'string', default: String(BUDGET_SECONDS) },
+    html: { type: 'string' },
   });
   const [file, ...others] = positionals;
   if (file === undefined || others.length > 0)

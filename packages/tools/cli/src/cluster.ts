@@ -3,7 +3,7 @@
 import type { ClusterStatus } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import { type Command, oneOf, parseArguments, UsageError } from './command.ts';
-import { type ClusterAccess, CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
+import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
 
 const HELP = `Usage: troupe cluster status --name CLUSTER [--postgres | --servers HOST:PORT,…] [--strict] [--json]
 
@@ -15,11 +15,16 @@ view cannot be read.
 ${CONNECTION_HELP}`;
 
 export const cluster: Command = {
-  name: 'cluster',
   summary: 'Shows the members and protocol groups of a cluster.',
   help: HELP,
   async run(args) {
-    const { access, json, isStrict } = parse(args);
+    const { values, positionals } = parseArguments('cluster', args, {
+      ...CONNECTION_FLAGS,
+      strict: { type: 'boolean' },
+    });
+    oneOf('cluster', 'the action', positionals.join(' '), ['status']);
+    const access = connectionOf('cluster', values);
+    const { json, strict } = values;
     let status: ClusterStatus;
     try {
       status = await access.status();
@@ -31,21 +36,11 @@ export const cluster: Command = {
     }
     const { view, processes } = status;
     const areUp = view !== null && processes.length > 0 && processes.every(({ state }) => state === 'up');
-    const ok = areUp && !(isStrict && status.groupsWithoutMajority !== undefined);
+    const ok = areUp && !(strict && status.groupsWithoutMajority !== undefined);
     process.stdout.write(json ? `${JSON.stringify({ ok, ...status })}\n` : statusText(status, access.viewStore));
     return ok ? 0 : 1;
   },
 };
-
-function parse(args: readonly string[]): { access: ClusterAccess; json: boolean; isStrict: boolean } {
-  const { values, positionals } = parseArguments('cluster', {
-    args: [...args],
-    allowPositionals: true,
-    options: { ...CONNECTION_FLAGS, strict: { type: 'boolean' } },
-  });
-  oneOf('cluster', 'the action', positionals.join(' '), ['status']);
-  return { access: connectionOf('cluster', values), json: values.json === true, isStrict: values.strict === true };
-}
 
 function statusText(
   { cluster: name, view, processes, groupsWithoutMajority = [] }: ClusterStatus,

@@ -1,9 +1,8 @@
 /** The interface of a subcommand, and helpers for parsing its arguments. */
 
-import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { type ParseArgsOptionsConfig, parseArgs } from 'node:util';
 
 export interface Command {
-  readonly name: string;
   /** A one-line description for `troupe --help`. */
   readonly summary: string;
   readonly help: string;
@@ -28,14 +27,21 @@ export class UsageError extends Error {
   }
 }
 
+const SHARED_FLAGS = { json: { type: 'boolean', default: false } } as const;
+
 /**
- * Parses a subcommand's arguments with `util.parseArgs`.
+ * Parses a subcommand's arguments with `util.parseArgs`. Every subcommand has `--json`, besides its own `flags`.
  *
  * @throws UsageError
  */
-export function parseArguments<T extends ParseArgsConfig>(command: string, config: T) {
+export function parseArguments<const Flags extends ParseArgsOptionsConfig>(
+  command: string,
+  args: readonly string[],
+  flags: Flags,
+  { allowPositionals = true } = {},
+) {
   try {
-    return parseArgs(config);
+    return parseArgs({ args, options: { ...flags, ...SHARED_FLAGS }, allowPositionals, tokens: true });
   } catch (error) {
     const why = (error as Error).message.replace(/\.$/, '');
     throw new UsageError(command, `Invalid arguments for ${command}: ${why}.`);

@@ -20,15 +20,10 @@ type Failure = { readonly error: { readonly code: string; readonly message: stri
 type Outcome = { readonly path: string } & (Compacted | Failure);
 
 export const compact: Command = {
-  name: NAME,
   summary: 'Shrinks the files of stopped stores.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { json: { type: 'boolean' } },
-    });
+    const { values, positionals } = parseArguments(NAME, args, {});
     const [directory, ...others] = positionals;
     if (!directory || others.length > 0)
       throw new UsageError(NAME, `Expected one DIRECTORY, got '${positionals.join(' ')}'.`);

@@ -2,9 +2,9 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import type { ReplicaComparison } from '@troupe/service-kit';
-import { asAdministrator } from './admin.ts';
+import { asAdministrator, SERVICE_FLAGS } from './admin.ts';
 import { type Command, integerOption, parseArguments } from './command.ts';
-import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
+import { CONNECTION_HELP } from './connection.ts';
 
 const NAME = 'compare';
 
@@ -23,17 +23,12 @@ type Outcome = { readonly service: string } & (
 );
 
 export const compare: Command = {
-  name: NAME,
   summary: 'Checks that the replicas of services have the same state.',
   help: HELP,
   async run(args) {
-    const { values } = parseArguments(NAME, {
-      args: [...args],
-      options: { ...CONNECTION_FLAGS, service: { type: 'string', multiple: true }, timeout: { type: 'string' } },
-    });
+    const { values } = parseArguments(NAME, args, SERVICE_FLAGS, { allowPositionals: false });
     const timeout = 1_000 * (integerOption(NAME, '--timeout', values.timeout, 1, 1_000_000) ?? 120);
-    const isJson = values.json === true;
-    return await asAdministrator(NAME, connectionOf(NAME, values), isJson, async (client) => {
+    return await asAdministrator(NAME, values, async (client) => {
       const groups: Outcome[] = [];
       for (const service of new Set(values.service ?? client.services(NAME))) {
         try {
@@ -48,7 +43,7 @@ export const compare: Command = {
       // The text comes from other processes, so control characters are replaced before they reach the terminal.
       const lines = groups.flatMap(linesOf).map((line) => line.replace(/\p{Cc}/gu, '?'));
       const text = lines.join('\n') || 'No service runs on Raft or Paxos.';
-      process.stdout.write(`${isJson ? JSON.stringify({ ok, groups }) : text}\n`);
+      process.stdout.write(`${values.json ? JSON.stringify({ ok, groups }) : text}\n`);
       return ok ? 0 : 1;
     });
   },

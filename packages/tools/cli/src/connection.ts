@@ -29,11 +29,10 @@ export const CONNECTION_FLAGS = {
   'tls-ca': { type: 'string' },
   'tls-cert': { type: 'string' },
   'tls-key': { type: 'string' },
-  json: { type: 'boolean' },
 } as const;
 
 type Flags = typeof CONNECTION_FLAGS;
-type Values = {
+export type ConnectionValues = {
   readonly [Name in keyof Flags]?: (Flags[Name]['type'] extends 'string' ? string : boolean) | undefined;
 };
 
@@ -50,7 +49,7 @@ export interface ClusterAccess {
 }
 
 /** @throws UsageError */
-export function connectionOf(command: string, values: Values): ClusterAccess {
+export function connectionOf(command: string, values: ConnectionValues): ClusterAccess {
   if (values.name === undefined) throw new UsageError(command, 'Give the name of the cluster with --name.');
   const { name } = values;
   if (!values.postgres)
@@ -81,7 +80,7 @@ function accessTo<Options extends { readonly name: string }>(
   };
 }
 
-function natsOptionsOf(name: string, values: Values): NatsConnectionOptions {
+function natsOptionsOf(name: string, values: ConnectionValues): NatsConnectionOptions {
   const { NATS_URL, NATS_TOKEN, NATS_USER, NATS_PASSWORD, NATS_NKEY_SEED } = process.env;
   const tls = defined({ caFile: values['tls-ca'], certFile: values['tls-cert'], keyFile: values['tls-key'] });
   const credentials = { token: NATS_TOKEN, user: NATS_USER, pass: NATS_PASSWORD, nkey: NATS_NKEY_SEED };

@@ -45,15 +45,10 @@ const FILTERS = {
 const CHUNK_LENGTH = 2 ** 16;
 
 export const data: Command = {
-  name: NAME,
   summary: 'Lists, exports and backs up entities, jobs and runs.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { ...SOURCE_FLAGS, ...FILTERS, json: { type: 'boolean' } },
-    });
+    const { values, positionals } = parseArguments(NAME, args, { ...SOURCE_FLAGS, ...FILTERS });
     const [verb = '', text, ...rest] = positionals;
     const action = oneOf(NAME, 'the first argument', verb, ['list', 'export', 'backup']);
     const source = sourceOf(NAME, text, values);
@@ -70,7 +65,7 @@ export const data: Command = {
       await using saved = await inspect(source);
       if (action === 'backup') {
         signal.removeEventListener('abort', exit);
-        return await backUp(saved, rest[0] as string, values.json === true, signal);
+        return await backUp(saved, rest[0] as string, values.json, signal);
       }
       const { definition, prefix, status } = values;
       return await print(saved, kinds, { definition, prefix, status: status as never }, action === 'export');

@@ -42,16 +42,16 @@ const VALUES = [
 ];
 
 export const doctor: Command = {
-  name: 'doctor',
   summary: 'Checks that Troupe works on this machine.',
   help: HELP,
   async run(args) {
-    const { nodes, json } = options(args);
+    const { values } = parseArguments('doctor', args, { nodes: { type: 'string' } }, { allowPositionals: false });
+    const nodes = integerOption('doctor', '--nodes', values.nodes, 1, 64) ?? 2;
     const findings: Finding[] = [];
     const note = (what: string, ok: boolean, value: number | string, unit?: string): void => {
       const finding = { what, ok, value, ...(unit === undefined ? {} : { unit }) };
       findings.push(finding);
-      if (!json)
+      if (!values.json)
         process.stdout.write(
           `${ok ? 'ok   ' : 'FAIL '} ${what}: ${typeof value === 'number' ? round(value) : value}${unit === undefined ? '' : ` ${unit}`}\n`,
         );
@@ -67,7 +67,7 @@ export const doctor: Command = {
     for (const node of system.nodes.slice(1)) await tryNode(system, node, note);
     await tryRestart(system, note);
     const ok = findings.every((finding) => finding.ok);
-    if (json) process.stdout.write(`${JSON.stringify({ ok, findings })}\n`);
+    if (values.json) process.stdout.write(`${JSON.stringify({ ok, findings })}\n`);
     return ok ? 0 : 1;
   },
 };
@@ -119,14 +119,6 @@ async function tryRestart(system: System, note: Note): Promise<void> {
   await up;
   const answer = await echo.ask.echo('again').catch((error: Error) => error.message);
   note(`${node}: killed, restarted, its actor answers again`, answer === 'again', performance.now() - begun, 'ms');
-}
-
-function options(args: readonly string[]): { readonly nodes: number; readonly json: boolean } {
-  const { values } = parseArguments('doctor', {
-    args,
-    options: { nodes: { type: 'string' }, json: { type: 'boolean', default: false } },
-  });
-  return { nodes: integerOption('doctor', '--nodes', values.nodes, 1, 64) ?? 2, json: values.json };
 }
 
 const round = (value: number): string => value.toLocaleString('en', { maximumSignificantDigits: 3 });

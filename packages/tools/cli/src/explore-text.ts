@@ -53,16 +53,10 @@ function exploredLines({ explored }: ExplorationReport): string[] {
 const plural = (value: number, noun: string): string => `${count(value)} ${noun}${value === 1 ? '' : 's'}`;
 
 function verdictOf({ verdict, bound, violation, explored }: ExplorationReport): string {
-  switch (verdict) {
-    case 'holds':
-      return `holds: in every state${explored ? ' of this configuration. More members, calls, timers or faults may still break it.' : ''}`;
-    case 'vacuous':
-      return 'VACUOUS: no violation, but a "sometimes" condition was never reached';
-    case 'not exhaustive':
-      return `NOT EXHAUSTIVE: no violation found before the search was stopped by ${stoppedBy(bound)}`;
-    case 'violated':
-      return `VIOLATED: after ${violation?.trace.steps.length} steps`;
-  }
+  const scope = explored ? ' of this configuration. More members, calls, timers or faults may still break it.' : '';
+  if (verdict === 'holds') return `holds: in every state${scope}`;
+  if (verdict === 'violated') return `VIOLATED: after ${violation?.trace.steps.length} steps`;
+  return inconclusive(verdict, bound);
 }
 
 function showStep({ action, effects }: StepWords, place: string): string[] {
@@ -71,12 +65,7 @@ function showStep({ action, effects }: StepWords, place: string): string[] {
 
 const count = (value: number): string => value.toLocaleString('en');
 
-const ACTOR_VERDICTS: Readonly<Record<ActorExplorationReport['verdict'], string>> = {
-  holds: 'holds: in every run',
-  violated: 'VIOLATED',
-  vacuous: 'VACUOUS: no violation, but a "sometimes" condition was never reached',
-  'not exhaustive': 'NOT EXHAUSTIVE: no violation found before the search was stopped by',
-};
+const ACTOR_VERDICTS = { holds: 'holds: in every run', violated: 'VIOLATED' } as const;
 
 /** Formats the report for a system of actors. */
 export function actorsText({
@@ -94,7 +83,7 @@ export function actorsText({
   const lines = [
     `${name}: ${runs} runs, ${states} states, up to ${depth} choices, ${seconds.toFixed(2)} s`,
     ...neverHeld.map((condition) => `${neverIn(verdict)}: ${condition}`),
-    verdict === 'not exhaustive' ? `${ACTOR_VERDICTS[verdict]} ${stoppedBy(bound)}` : ACTOR_VERDICTS[verdict],
+    verdict === 'holds' || verdict === 'violated' ? ACTOR_VERDICTS[verdict] : inconclusive(verdict, bound),
   ];
   const diagram =
     violation === undefined ? '' : `\n${drawForTerminal({ title: name, events: trace, verdict: violation })}`;
@@ -105,6 +94,7 @@ export function actorsText({
 const neverIn = (verdict: ExplorationReport['verdict']): string =>
   verdict === 'vacuous' ? 'never reached' : 'not reached before the search stopped';
 
-function stoppedBy(bound: string | undefined): string | undefined {
-  return bound === 'cut' ? 'a signal' : bound;
+function inconclusive(verdict: 'vacuous' | 'not exhaustive', bound: string | undefined): string {
+  if (verdict === 'vacuous') return 'VACUOUS: no violation, but a "sometimes" condition was never reached';
+  return `NOT EXHAUSTIVE: no violation found before the search was stopped by ${bound === 'cut' ? 'a signal' : bound}`;
 }

@@ -4,7 +4,7 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
-import { EXPLORE_SANDBOX_DEFAULTS, type ExploreWatch, exploreInSandbox } from '@troupe/sim';
+import { EXPLORE_SANDBOX_DEFAULTS, type ExploreBounds, type ExploreWatch, exploreInSandbox } from '@troupe/sim';
 import { inSandbox, SIMULATION_NAMES, withTitle } from '@troupe/simulations';
 import { createLogUpdate } from 'log-update';
 import { type Command, integerOption, parseArguments, UsageError } from './command.ts';
@@ -42,20 +42,12 @@ Exit codes:
 `;
 
 export const explore: Command = {
-  name: 'explore',
   summary: 'Checks every reachable state of a small configuration of a protocol.',
   help: HELP,
   async run(args) {
-    const options = parse(args);
+    const { simulation, bug, bounds, json } = parse(args);
     const live = process.stderr.isTTY ? createLogUpdate(process.stderr) : undefined;
-    const { simulation, bug, maxStates, maxDepth, symmetry, reduction, json } = options;
     const sandbox = inSandbox({ ...EXPLORE_SANDBOX_DEFAULTS, simulation, bug, strategy: 'mixed' });
-    const bounds = {
-      symmetry,
-      reduction,
-      ...(maxStates === undefined ? {} : { maxStates }),
-      ...(maxDepth === undefined ? {} : { maxDepth }),
-    };
     const signal = endingSignal();
     /** The last reported count, which is all that remains if a step hangs. */
     let states = 0;
@@ -84,10 +76,7 @@ export const explore: Command = {
 interface Options {
   readonly simulation: string;
   readonly bug: string | undefined;
-  readonly symmetry: boolean;
-  readonly reduction: boolean;
-  readonly maxStates: number | undefined;
-  readonly maxDepth: number | undefined;
+  readonly bounds: ExploreBounds;
   readonly json: boolean;
 }
 
@@ -107,30 +96,25 @@ function explain(error: unknown): string {
 }
 
 function parse(args: readonly string[]): Options {
-  const { values, positionals } = parseArguments('explore', {
-    args,
-    allowPositionals: true,
-    options: {
-      bug: { type: 'string' },
-      symmetry: { type: 'boolean', default: false },
-      reduction: { type: 'boolean', default: false },
-      'max-states': { type: 'string' },
-      'max-depth': { type: 'string' },
-      json: { type: 'boolean', default: false },
-    },
+  const { values, positionals } = parseArguments('explore', args, {
+    bug: { type: 'string' },
+    symmetry: { type: 'boolean', default: false },
+    reduction: { type: 'boolean', default: false },
+    'max-states': { type: 'string' },
+    'max-depth': { type: 'string' },
   });
   const [simulation] = positionals;
   if (simulation === undefined || positionals.length > 1)
     throw new UsageError('explore', `Expected one protocol or module, got ${positionals.length}.`);
-  if (values.symmetry && values.reduction)
-    throw new UsageError('explore', 'Expected --symmetry or --reduction, got both.');
-  return {
-    simulation,
-    bug: values.bug,
-    symmetry: values.symmetry,
-    reduction: values.reduction,
-    maxStates: integerOption('explore', '--max-states', values['max-states'], 1),
-    maxDepth: integerOption('explore', '--max-depth', values['max-depth'], 1),
-    json: values.json,
+  const { bug, symmetry, reduction, json } = values;
+  if (symmetry && reduction) throw new UsageError('explore', 'Expected --symmetry or --reduction, got both.');
+  const maxStates = integerOption('explore', '--max-states', values['max-states'], 1);
+  const maxDepth = integerOption('explore', '--max-depth', values['max-depth'], 1);
+  const bounds = {
+    symmetry,
+    reduction,
+    ...(maxStates === undefined ? {} : { maxStates }),
+    ...(maxDepth === undefined ? {} : { maxDepth }),
   };
+  return { simulation, bug, bounds, json };
 }

@@ -31,10 +31,10 @@ const COMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
 };
 
 async function help(): Promise<string> {
-  const commands = await Promise.all(Object.values(COMMANDS).map((load) => load()));
+  const lines = Object.entries(COMMANDS).map(async ([name, load]) => `  ${name.padEnd(10)} ${(await load()).summary}`);
   return `Usage: troupe COMMAND [OPTION …]
 
-${commands.map(({ name, summary }) => `  ${name.padEnd(10)} ${summary}`).join('\n')}
+${(await Promise.all(lines)).join('\n')}
 
   --help     Prints this help. Use "troupe COMMAND --help" for a command's options.
   --version  Prints the version.

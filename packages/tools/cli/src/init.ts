@@ -28,14 +28,12 @@ Exit code 0: done; 1: a file exists or cannot be written, or Troupe cannot be bu
 `;
 
 export const init: Command = {
-  name: NAME,
   summary: 'Writes a new project from a template.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { template: { type: 'string' }, troupe: { type: 'string' }, json: { type: 'boolean' } },
+    const { values, positionals } = parseArguments(NAME, args, {
+      template: { type: 'string' },
+      troupe: { type: 'string' },
     });
     const [given, ...others] = positionals;
     if (!given || others.length > 0)

@@ -1,9 +1,9 @@
 /** `troupe members`: lists and changes the members of the services of a running cluster. */
 
 import { isTroupeError } from '@troupe/protocol';
-import { asAdministrator } from './admin.ts';
+import { asAdministrator, SERVICE_FLAGS } from './admin.ts';
 import { type Command, integerOption, oneOf, parseArguments, UsageError } from './command.ts';
-import { CONNECTION_FLAGS, CONNECTION_HELP, connectionOf } from './connection.ts';
+import { CONNECTION_HELP } from './connection.ts';
 
 const NAME = 'members';
 
@@ -30,22 +30,16 @@ type Outcome = { readonly service: string } & (
 );
 
 export const members: Command = {
-  name: NAME,
   summary: 'Lists, adds, removes and replaces the members of services.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { ...CONNECTION_FLAGS, service: { type: 'string', multiple: true }, timeout: { type: 'string' } },
-    });
+    const { values, positionals } = parseArguments(NAME, args, SERVICE_FLAGS);
     const [given = '', member = '', ...others] = positionals;
     const action = oneOf(NAME, 'the action', given, Object.keys(METHODS) as (keyof typeof METHODS)[]);
     if ((action === 'list') !== (member === '') || others.length > 0)
       throw new UsageError(NAME, `${action} takes ${action === 'list' ? 'no' : 'one'} PROCESS.`);
     const seconds = integerOption(NAME, '--timeout', values.timeout, 1, 1_000_000) ?? (action === 'list' ? 10 : 120);
-    const isJson = values.json === true;
-    return await asAdministrator(NAME, connectionOf(NAME, values), isJson, async (client) => {
+    return await asAdministrator(NAME, values, async (client) => {
       const change = async (service: string): Promise<Outcome[]> => {
         try {
           const list = await client.members(service, METHODS[action], member, 1_000 * seconds);
@@ -60,7 +54,7 @@ export const members: Command = {
       const services = (await Promise.all([...new Set(values.service ?? client.services(NAME))].map(change))).flat();
       const ok = services.length > 0 && services.every((outcome) => 'members' in outcome);
       const text = services.map(lineOf).join('\n') || 'No service has members that can change.';
-      process.stdout.write(`${isJson ? JSON.stringify({ ok, services }) : text}\n`);
+      process.stdout.write(`${values.json ? JSON.stringify({ ok, services }) : text}\n`);
       return ok ? 0 : 1;
     });
   },

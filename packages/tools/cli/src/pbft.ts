@@ -39,7 +39,6 @@ const FLAGS = {
   address: { type: 'string' },
   key: { type: 'string' },
   restore: { type: 'string' },
-  json: { type: 'boolean' },
 } as const;
 /** The options of each action, apart from --json. */
 const ACTIONS = {
@@ -51,7 +50,6 @@ const ACTIONS = {
 };
 
 export const pbft: Command = {
-  name: NAME,
   summary: 'Creates the keys, the roster and the stores of a PBFT group.',
   help: HELP,
   async run(args) {
@@ -71,7 +69,7 @@ export const pbft: Command = {
 };
 
 function parse(args: readonly string[]) {
-  const { values, positionals } = parseArguments(NAME, { args, allowPositionals: true, options: FLAGS });
+  const { values, positionals } = parseArguments(NAME, args, FLAGS);
   const [first, path, ...entries] = positionals;
   if (first === undefined || !path || entries.length > 0 !== (first === 'roster')) {
     const expected = { roster: "a file and the parties' entries", check: 'a file' }[first as string] ?? 'a directory';

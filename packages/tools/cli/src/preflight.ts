@@ -26,14 +26,12 @@ ${SOURCE_HELP}  MODULE           A module that exports definitions of entities, 
 type Definitions = Required<Pick<PreflightOptions, 'entities' | 'queues' | 'workflows'>>;
 
 export const preflight: Command = {
-  name: NAME,
   summary: 'Tries new code on stored entities and runs, before it is deployed.',
   help: HELP,
   async run(args) {
-    const { values, positionals } = parseArguments(NAME, {
-      args: [...args],
-      allowPositionals: true,
-      options: { ...SOURCE_FLAGS, ignore: { type: 'string', multiple: true }, json: { type: 'boolean' } },
+    const { values, positionals } = parseArguments(NAME, args, {
+      ...SOURCE_FLAGS,
+      ignore: { type: 'string', multiple: true },
     });
     const [first, ...modules] = positionals;
     const source = sourceOf(NAME, first, values);

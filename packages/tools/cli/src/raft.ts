@@ -38,7 +38,6 @@ const OPTIONS = {
 type Action = keyof typeof OPTIONS;
 
 export const raft: Command = {
-  name: NAME,
   summary: 'Bootstraps, shows, restores and recovers the stores of a Raft cluster.',
   help: HELP,
   async run(args) {
@@ -119,22 +118,16 @@ function asText(result: Readonly<Record<string, unknown>>, indent = ''): string 
 
 function readArguments(args: readonly string[]) {
   const string = { type: 'string' } as const;
-  const { values, positionals, tokens } = parseArguments(NAME, {
-    args,
-    tokens: true,
-    allowPositionals: true,
-    options: {
-      cluster: string,
-      node: string,
-      group: string,
-      nodes: string,
-      backup: string,
-      defaults: string,
-      'new-cluster': string,
-      'new-directory': string,
-      'accept-loss': { type: 'boolean' },
-      json: { type: 'boolean' },
-    },
+  const { values, positionals, tokens } = parseArguments(NAME, args, {
+    cluster: string,
+    node: string,
+    group: string,
+    nodes: string,
+    backup: string,
+    defaults: string,
+    'new-cluster': string,
+    'new-directory': string,
+    'accept-loss': { type: 'boolean' },
   });
   // Otherwise the last value would win, and `--nodes a --nodes b` would create a one-member cluster.
   const names = tokens.flatMap((token) => (token.kind === 'option' ? [token.name] : []));
@@ -154,7 +147,7 @@ function readArguments(args: readonly string[]) {
     group: values.group,
     defaults: values.defaults as DefaultsRelease | undefined,
     isLossAccepted: values['accept-loss'] === true,
-    isJson: values.json === true,
+    isJson: values.json,
     text(name: string): string {
       const value = (values as Readonly<Record<string, unknown>>)[name];
       if (typeof value === 'string' && value !== '') return value;

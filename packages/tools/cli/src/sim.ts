@@ -96,7 +96,6 @@ Exit codes:
 `;
 
 export const sim: Command = {
-  name: 'sim',
   summary: 'Simulates a protocol under faults, once per seed.',
   help: HELP,
   async run(args) {
@@ -311,27 +310,22 @@ function read(file: string): string {
 function parse(args: readonly string[]): Arguments {
   const text = { type: 'string' } as const;
   const flag = { type: 'boolean' } as const;
-  const { values, positionals } = parseArguments('sim', {
-    args,
-    allowPositionals: true,
-    options: {
-      seed: text,
-      seeds: text,
-      'max-seeds': text,
-      seconds: text,
-      from: text,
-      bug: text,
-      strategy: text,
-      replay: text,
-      schedule: text,
-      html: text,
-      workers: text,
-      stall: text,
-      memory: text,
-      strict: flag,
-      list: flag,
-      json: flag,
-    },
+  const { values, positionals } = parseArguments('sim', args, {
+    seed: text,
+    seeds: text,
+    'max-seeds': text,
+    seconds: text,
+    from: text,
+    bug: text,
+    strategy: text,
+    replay: text,
+    schedule: text,
+    html: text,
+    workers: text,
+    stall: text,
+    memory: text,
+    strict: flag,
+    list: flag,
   });
   const [simulation = '', ...more] = positionals;
   const isList = values.list === true;
@@ -364,7 +358,7 @@ function parse(args: readonly string[]): Arguments {
     simulation,
     bug: values.bug,
     list: isList,
-    json: values.json === true,
+    json: values.json,
     strict: values.strict === true,
     from: seed ?? count('from', 0) ?? 0,
     seeds,
