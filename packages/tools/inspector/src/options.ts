@@ -1,4 +1,5 @@
 import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import { mustBeBoolean, mustBeInteger } from '@troupe/service-kit';
 
 /** Identifies the value that `redact` is given. */
 export interface RedactSubject {
@@ -63,8 +64,8 @@ export function checkAccess(caller: string, system: System, options: AccessOptio
   mustBeObject(`the options of ${caller}`, options);
   mustHaveOnly(caller, options, [...ACCESS_OPTIONS, ...others]);
   const { state = false, actions = false, redact } = options;
-  if (typeof state !== 'boolean') throw optionInvalid('state', 'true or false', state);
-  if (typeof actions !== 'boolean') throw optionInvalid('actions', 'true or false', actions);
+  mustBeBoolean('state', state);
+  mustBeBoolean('actions', actions);
   if (redact !== undefined && typeof redact !== 'function') throw optionInvalid('redact', 'a function', redact);
 }
 
@@ -73,8 +74,7 @@ export function checkInspect(system: System, options: InspectOptions): void {
   checkAccess('inspect', system, options, ['host', 'port', 'token', 'allowedHosts']);
   const { host, port = 0, token, allowedHosts = [] } = options;
   if (host !== undefined && !isHost(host)) throw optionInvalid('host', 'a host name or an IP address', host);
-  if (!Number.isInteger(port) || port < 0 || port > 65_535)
-    throw optionInvalid('port', 'an integer from 0 to 65535', port);
+  mustBeInteger('port', port, 0, 65_535);
   // The message must not contain the token.
   if (token !== undefined && !(typeof token === 'string' && /^[\w-]{16,256}$/.test(token)))
     throw optionInvalid('token', "16 to 256 letters, digits, '-' and '_'", 'another value');

@@ -48,12 +48,6 @@ export async function listFailedMessages(kernel: BareKernel, params: Params): Pr
   return { rows, next: rest.length > 0 ? String(last) : null };
 }
 
-export async function requeue(kernel: BareKernel, params: Params): Promise<void> {
-  const [type, id] = [required(params, 'type'), integer(params, 'id', 0, Number.MAX_SAFE_INTEGER)];
-  if (!(await queuesOf(kernel, params).requeue(type, id, LIMITS)))
-    throw new RequestError(404, `${type} has no dead letter ${id}.`);
-}
-
 export async function readQueue(kernel: BareKernel, params: Params): Promise<QueueDetail> {
   const [queues, type] = [queuesOf(kernel, params), required(params, 'type')];
   const [stats, oldestAge] = await Promise.all([queues.stats(type, LIMITS), queues.oldestAge(type, LIMITS)]);
@@ -74,13 +68,14 @@ export async function listMessages(kernel: BareKernel, params: Params): Promise<
   return rows;
 }
 
-/** `discard` deletes only a dead letter, and not one that another operator has requeued. */
-export const deleteMessage =
-  (method: 'cancel' | 'discard') =>
+/** Requeues or deletes a message. `discard` deletes only a dead letter, and not one that another operator has requeued. */
+export const changeMessage =
+  (method: 'requeue' | 'cancel' | 'discard') =>
   async (kernel: BareKernel, params: Params): Promise<void> => {
     const [type, id] = [required(params, 'type'), integer(params, 'id', 0, Number.MAX_SAFE_INTEGER)];
-    if (!(await queuesOf(kernel, params)[method](type, id, LIMITS)))
-      throw new RequestError(404, `${type} no longer has the message ${id}.`);
+    if (await queuesOf(kernel, params)[method](type, id, LIMITS)) return;
+    const problem = method === 'requeue' ? 'has no dead letter' : 'no longer has the message';
+    throw new RequestError(404, `${type} ${problem} ${id}.`);
   };
 
 export const pauseQueue = (kernel: BareKernel, params: Params): Promise<void> =>

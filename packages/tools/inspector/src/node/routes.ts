@@ -9,14 +9,13 @@ import { listEntities, readEntity } from './entities.ts';
 import { readMember, setIsolated } from './members.ts';
 import { listDefined, listLocks, readMembers, readRing, transferLeadership } from './protocols.ts';
 import {
-  deleteMessage,
+  changeMessage,
   listFailedMessages,
   listMessages,
   listQueues,
   pauseQueue,
   purgeQueue,
   readQueue,
-  requeue,
   resumeQueue,
 } from './queues.ts';
 import { cancelSaga, listSagas, readSaga, retrySaga } from './sagas.ts';
@@ -50,11 +49,11 @@ export const NODE_ROUTES: Readonly<Record<string, (kernel: BareKernel, params: P
   'workflow cancel': cancelRun,
   queues: listQueues,
   'failed-messages': listFailedMessages,
-  requeue,
+  requeue: changeMessage('requeue'),
   queue: readQueue,
   messages: listMessages,
-  'cancel-message': deleteMessage('cancel'),
-  discard: deleteMessage('discard'),
+  'cancel-message': changeMessage('cancel'),
+  discard: changeMessage('discard'),
   pause: pauseQueue,
   resume: resumeQueue,
   purge: purgeQueue,
