@@ -1,7 +1,7 @@
 /** The eventually perfect failure detector (◇P). */
 import { assertOption, type Core, type Effects, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
 import type { HeartbeatMessage, SuspicionIndication } from './failure-detector.ts';
-import { type GroupOptions, sortedGroup } from './group.ts';
+import { type GroupOptions, mustBePositive, sortedGroup } from './group.ts';
 
 /** Options for `eventuallyPerfectFailureDetector`. */
 export interface EventuallyPerfectOptions extends GroupOptions {
@@ -50,11 +50,7 @@ export const eventuallyPerfectFailureDetector: Core<EventuallyPerfectFailureDete
   name: 'eventually-perfect-failure-detector',
   init(options) {
     const { self, periodTicks, periodTicksMax = periodTicks * PERIOD_GROWTH_MAX } = options;
-    assertOption(
-      Number.isSafeInteger(periodTicks) && periodTicks >= 1,
-      'periodTicks to be a positive integer',
-      periodTicks,
-    );
+    mustBePositive('periodTicks', periodTicks);
     assertOption(
       Number.isSafeInteger(periodTicksMax) && periodTicksMax >= periodTicks,
       'periodTicksMax to be an integer of at least periodTicks',

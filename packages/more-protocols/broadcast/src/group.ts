@@ -36,6 +36,11 @@ export function sortedGroup({ self, nodes }: GroupOptions): NodeId[] {
   return sortedIds(nodes);
 }
 
+/** @throws TROUPE_CORE_OPTIONS unless the option is a positive integer */
+export function mustBePositive(option: string, value: number): void {
+  assertOption(Number.isSafeInteger(value) && value >= 1, `${option} to be a positive integer`, value);
+}
+
 /** Returns whether an untrusted value is a non-negative safe integer. */
 export function isSequence(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;

@@ -1,7 +1,7 @@
 /** The perfect failure detector (P). */
-import { assertOption, type Core, type Effects, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
+import type { Core, Effects, NodeId, Shape, Ticks } from '@troupe/protocol';
 import type { CrashIndication, HeartbeatMessage } from './failure-detector.ts';
-import { type GroupOptions, sortedGroup } from './group.ts';
+import { type GroupOptions, mustBePositive, sortedGroup } from './group.ts';
 
 /** Options for `perfectFailureDetector`. */
 export interface PerfectFailureDetectorOptions extends GroupOptions {
@@ -38,11 +38,7 @@ export const perfectFailureDetector: Core<PerfectFailureDetector> = {
   name: 'perfect-failure-detector',
   init(options) {
     const { self, periodTicks } = options;
-    assertOption(
-      Number.isSafeInteger(periodTicks) && periodTicks >= 1,
-      'periodTicks to be a positive integer',
-      periodTicks,
-    );
+    mustBePositive('periodTicks', periodTicks);
     const others = sortedGroup(options).filter((id) => id !== self);
     return { periodTicks, others, alive: new Set(), detected: new Set() };
   },

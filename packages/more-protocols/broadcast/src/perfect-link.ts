@@ -6,7 +6,6 @@
  * congested path and crowd out other traffic.
  */
 import {
-  assertOption,
   type Core,
   type Effects,
   type LinkIndication,
@@ -17,7 +16,7 @@ import {
   type Ticks,
   ticks,
 } from '@troupe/protocol';
-import { type GroupOptions, isSequence, sortedGroup } from './group.ts';
+import { type GroupOptions, isSequence, mustBePositive, sortedGroup } from './group.ts';
 import { addSequence, createSequenceSet, raiseFloor, type SequenceSet } from './sequence-set.ts';
 
 /** The size of a perfect link's send window per peer. Messages beyond the window are queued. */
@@ -133,11 +132,7 @@ const core: Core<PerfectLink<unknown>> = {
   name: 'perfect-link',
   init(options, durable) {
     const { retransmitTicks = RETRANSMIT_TICKS } = options;
-    assertOption(
-      Number.isSafeInteger(retransmitTicks) && retransmitTicks >= 1,
-      'retransmitTicks to be a positive integer',
-      retransmitTicks,
-    );
+    mustBePositive('retransmitTicks', retransmitTicks);
     const peers = new Map<NodeId, Peer<unknown>>();
     for (const id of sortedGroup(options)) peers.set(id, createPeer());
     return {

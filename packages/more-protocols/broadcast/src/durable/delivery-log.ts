@@ -3,7 +3,6 @@
  * their size is known and no other layer can change them.
  */
 import {
-  assertOption,
   type Effects,
   isTroupeError,
   type NodeId,
@@ -14,7 +13,7 @@ import {
 } from '@troupe/protocol';
 import { reportProblem } from '@troupe/protocol/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import { isSequence } from '../group.ts';
+import { isSequence, mustBePositive } from '../group.ts';
 import type {
   BroadcastRejection,
   DurableBroadcastIndication,
@@ -79,7 +78,7 @@ export interface DeliveryLog<E extends LogEntry = LogEntry> {
 export function createLog<E extends LogEntry>(options: DurableBroadcastOptions): DeliveryLog<E> {
   const positive = (name: keyof typeof DEFAULTS): number => {
     const value = options[name] ?? DEFAULTS[name];
-    assertOption(isSequence(value) && value > 0, `options.${name} to be a positive integer`, value);
+    mustBePositive(`options.${name}`, value);
     return value;
   };
   return {

@@ -1,7 +1,7 @@
 /** The eventual leader detector (Ω) for members that crash and recover. A member's epoch counts its starts. */
-import { assertOption, type Core, type Effects, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
+import type { Core, Effects, NodeId, Shape, Ticks } from '@troupe/protocol';
 import type { TrustIndication } from '../failure-detector.ts';
-import { type GroupOptions, isSequence, sortedGroup } from '../group.ts';
+import { type GroupOptions, isSequence, mustBePositive, sortedGroup } from '../group.ts';
 import { FORMAT, mustHaveFormat } from './format.ts';
 
 /** The periods without a heartbeat after which a member is suspected. Each false suspicion adds one. */
@@ -57,11 +57,7 @@ const core: Core<DurableLeadership> = {
   init(options, durable) {
     mustHaveFormat(durable);
     const { periodTicks = 100 as Ticks } = options;
-    assertOption(
-      isSequence(periodTicks) && periodTicks > 0,
-      'options.periodTicks to be a positive integer',
-      periodTicks,
-    );
+    mustBePositive('options.periodTicks', periodTicks);
     const unknown = (): Candidate => ({ epoch: 0, idlePeriods: 0, timeoutPeriods: TIMEOUT_PERIODS.min });
     const candidates = new Map(sortedGroup(options).map((id) => [id, unknown()]));
     return { epoch: (durable?.epoch ?? 0) + 1, periodTicks, candidates, write: 'due', leader: null };
