@@ -42,7 +42,7 @@ export interface CommitOptions {
   readonly retryTicks?: Ticks;
 }
 
-interface Settings {
+export interface Settings {
   readonly self: NodeId;
   readonly coordinator: NodeId;
   /** Sorted by id. */

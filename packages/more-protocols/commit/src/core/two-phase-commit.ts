@@ -3,7 +3,7 @@ import { assertOption, type Core, sortedIds, type Ticks } from '@troupe/protocol
 import { stepCoordinator } from './coordinator.ts';
 import { type CommitDurable, isCommitMessage } from './messages.ts';
 import { stepParticipant } from './participant.ts';
-import type { CommitOptions, CommitState, TwoPhaseCommit } from './state.ts';
+import type { CommitOptions, CommitState, Settings, TwoPhaseCommit } from './state.ts';
 
 /** The default timeouts of `CommitOptions`. @units ticks */
 export const COMMIT_DEFAULTS = {
@@ -62,8 +62,6 @@ export const twoPhaseCommit: Core<TwoPhaseCommit> = {
     return durable;
   },
 };
-
-type Settings = Pick<CommitState, 'self' | 'coordinator' | 'participants' | 'voteTicks' | 'askTicks' | 'retryTicks'>;
 
 function asCoordinator(settings: Settings, durable: CommitDurable | undefined): CommitState {
   const decision = durable?.decision;

@@ -233,5 +233,6 @@ export function failureOf({ id, outcome, cause, split }: RunReply): Error | unde
   if (cause === null) return undefined;
   const { kind, participant, reason } = cause;
   const data = { id, cause: kind, participant, reason };
-  return commitError('TROUPE_COMMIT_ABORTED', `${name} was aborted: ${CAUSES[kind](cause)}.`, data, KINDS[kind]);
+  const message = `${name} was aborted: ${CAUSES[kind](cause)}.`;
+  return commitError('TROUPE_COMMIT_ABORTED', message, data, undefined, KINDS[kind]);
 }

@@ -185,7 +185,8 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const problem = mayBeDown ? `The participant '${name}' is not running` : `There is no participant '${name}'`;
     const message = `${problem}. The known ones are: ${known.join(', ') || 'none'}.`;
     const data = { participant: name, known };
-    throw commitError('TROUPE_COMMIT_PARTICIPANT_UNKNOWN', message, data, mayBeDown ? 'not-running' : undefined);
+    const kind = mayBeDown ? 'not-running' : undefined;
+    throw commitError('TROUPE_COMMIT_PARTICIPANT_UNKNOWN', message, data, undefined, kind);
   }
 }
 

@@ -1,4 +1,5 @@
-import { type ErrorCode, type ErrorKind, TroupeError } from '@troupe/protocol';
+import type { ErrorCode } from '@troupe/protocol';
+import { createError, type ErrorFactory } from '@troupe/service-kit';
 
 /** The error codes of the transaction services, with their causes and remedies. */
 export const COMMIT_ERRORS = {
@@ -26,11 +27,4 @@ export const COMMIT_ERRORS = {
     'The directory was created with another name, number of groups or format. Use the original settings or another directory.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;
 
-export function commitError(
-  code: keyof typeof COMMIT_ERRORS,
-  message: string,
-  data: Record<string, unknown> = {},
-  kind?: ErrorKind,
-): TroupeError {
-  return new TroupeError(code, message, { data, ...(kind && { kind }) });
-}
+export const commitError: ErrorFactory<keyof typeof COMMIT_ERRORS> = createError;

@@ -17,7 +17,7 @@ import {
   quoted,
   sqlStateOf,
 } from '@troupe/postgres/internal';
-import { clientHost } from '@troupe/service-kit';
+import { clientHost, mustBeInteger } from '@troupe/service-kit';
 import { commitError } from './errors.ts';
 import type { ParticipantHooks, TransactionContext } from './hook-runner.ts';
 import { lockKeyOf, SERVER, Session } from './postgres-session.ts';
@@ -85,7 +85,7 @@ export function postgresHooks<Payload>(options: PostgresOptions<Payload>): Parti
   const { prepare, ...pooling } = options;
   if (typeof prepare !== 'function') throw optionInvalid('prepare', 'a function', prepare);
   const { max = 10 } = pooling;
-  if (!Number.isSafeInteger(max) || max < 1) throw optionInvalid('max', 'a positive integer', max);
+  mustBeInteger('max', max, 1);
   checkConnectionOptions(pooling);
   const opened = new WeakMap<Context, Promise<Pools>>();
   const poolsOf = ({ ctx }: TransactionContext): Promise<Pools> => {

@@ -247,12 +247,8 @@ function resultOf<T>(outcome: Outcome<T>): T {
 
 function timedOut(id: TransactionId | null, timeout: number): Error {
   const message = `The transaction was aborted: it did not commit within ${timeout} ms. Retry it, or raise its timeout.`;
-  return commitError(
-    'TROUPE_COMMIT_ABORTED',
-    message,
-    { id, cause: 'timeout', participant: null, reason: null },
-    'timeout',
-  );
+  const data = { id, cause: 'timeout', participant: null, reason: null };
+  return commitError('TROUPE_COMMIT_ABORTED', message, data, undefined, 'timeout');
 }
 
 function conflict(attempts: number): Error {
