@@ -132,31 +132,19 @@ export class Connection {
     );
   }
 
+  /** Waits for the answer, or until the connection closes. */
   #ask(ref: OrchestratorRef, call: Call, timeout: number, signal: RequestOptions['signal']): Promise<Answer> {
     const member = { ask: { request: (request: Call, options: AskOptions) => ref.ask.call(request, options) } };
-    return this.#wait(async (end) => {
-      const outcome = await askMember(
-        this.#host,
-        member,
-        call,
-        signal === undefined ? { timeout } : { timeout, signal },
-      );
-      if (outcome.kind === 'replied') end(outcome.reply);
+    const { promise, resolve } = Promise.withResolvers<Answer>();
+    this.#waits.add(resolve);
+    const limits = signal === undefined ? { timeout } : { timeout, signal };
+    void askMember(this.#host, member, call, limits).then((outcome) => {
+      this.#waits.delete(resolve);
+      if (outcome.kind === 'replied') resolve(outcome.reply);
       else if (!isTroupeError(outcome.error) && signal?.aborted !== true)
-        end({ kind: 'rejected', error: outcome.error });
-      else end({ kind: 'inactive', error: outcome.error, mayHaveArrived: outcome.kind === 'unknown' });
+        resolve({ kind: 'rejected', error: outcome.error });
+      else resolve({ kind: 'inactive', error: outcome.error, mayHaveArrived: outcome.kind === 'unknown' });
     });
-  }
-
-  /** Waits until `begin` calls `end`, or the connection closes. */
-  #wait(begin: (end: (answer: Answer) => void) => unknown): Promise<Answer> {
-    return new Promise((resolve) => {
-      const end = (answer: Answer): void => {
-        this.#waits.delete(end);
-        resolve(answer);
-      };
-      this.#waits.add(end);
-      begin(end);
-    });
+    return promise;
   }
 }

@@ -1,5 +1,4 @@
 /** Counts the events of one epoch, and keeps the latest of them for watchers. */
-import type { ClientHost } from '@troupe/service-kit';
 import type { SagaEvent, SagaStatus } from '../index.ts';
 
 /** A watcher that falls behind by more events than this may miss some. */
@@ -60,14 +59,8 @@ export class EventHistory {
     return Array.from({ length: this.count - from }, (_, at) => this.#ring[(from + at) % EVENTS_KEPT] as SagaEvent);
   }
 
-  metrics(
-    epoch: number,
-    { node, process }: ClientHost,
-    stored: Record<SagaStatus, number>,
-    setAside: number,
-  ): SagaMetrics {
-    const steps = Object.fromEntries(this.#steps);
-    return { epoch, node, process, stored, setAside, totals: this.#totals, steps };
+  counters(): Pick<SagaMetrics, 'totals' | 'steps'> {
+    return { totals: this.#totals, steps: Object.fromEntries(this.#steps) };
   }
 }
 

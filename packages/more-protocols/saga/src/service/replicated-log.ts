@@ -1,14 +1,14 @@
 /** A saga log in a Raft group. A lease lets a standby take over, and an epoch fences the former orchestrator. */
 import type { Context } from '@troupe/actors';
 import { threshold } from '@troupe/protocol/internal';
-import type { RaftHandle } from '@troupe/raft/service';
-import { attach, defineRaft, type RaftDefinition } from '@troupe/raft/service';
+import { attach, defineRaft, type RaftDefinition, type RaftHandle } from '@troupe/raft/service';
 import { clientHost } from '@troupe/service-kit';
 import { memoryFull, watchMemoryAlarms } from '@troupe/service-kit/internal';
 import type { StateMachine } from '@troupe/state-machine';
 import { copyOfMap, PageReader, type PageWriter, pagedSnapshots } from '@troupe/state-machine/internal';
 import { applyToSharedLog, createSharedLog, decodeWrite, type SharedLog, type SharedLogCommand } from '../index.ts';
 import type { Claim, EncodedWrite, SagaLog } from './log.ts';
+import { firstPage } from './page.ts';
 
 type Command = SharedLogCommand<Uint8Array>;
 /** A query is the number of sagas to skip. Its answer is the next page, which is empty at the end. */
@@ -45,16 +45,7 @@ const machine: StateMachine<SharedLog<Uint8Array>, Command, number, number | nul
   },
   stateSize: sizeOf,
   digestItems: ({ sagas, epoch, holder, expiresAt }) => [[epoch, holder, expiresAt], ...sagas.values()],
-  query({ sagas }, skip) {
-    const page: Uint8Array[] = [];
-    let bytes = 0;
-    for (const saga of sagas.values().drop(skip)) {
-      page.push(saga);
-      bytes += saga.length;
-      if (bytes >= PAGE_BYTES.value) break;
-    }
-    return page;
-  },
+  query: ({ sagas }, skip) => firstPage(sagas.values().drop(skip), PAGE_BYTES.value),
   ...pagedSnapshots(writeLog, readLog),
   raiseCounters(log, margin, raise = (counter) => counter + margin) {
     log.epoch = raise(log.epoch);

@@ -11,7 +11,8 @@ import {
 } from '../index.ts';
 import { AwaitedOutcomes } from './awaited.ts';
 import type { CopyPage } from './backup.ts';
-import { EventHistory } from './metrics.ts';
+import { EventHistory, type SagaMetrics } from './metrics.ts';
+import { firstPage } from './page.ts';
 import { Session, type SessionSetup } from './session.ts';
 import { StatusIndex } from './status-index.ts';
 import { isSameValue } from './values.ts';
@@ -180,7 +181,9 @@ export class Server {
     if (!index.isBuilt) return void this.#indexing.push({ call, respond });
     if (call.kind === 'list') return respond({ kind: 'done', value: this.#list(index, call) });
     const { epoch, state } = this.session;
-    const value = this.#history.metrics(epoch, this.#setup.host, { ...index.counts }, state.setAside.size);
+    const { node, process } = this.#setup.host;
+    const sizes = { stored: { ...index.counts }, setAside: state.setAside.size };
+    const value: SagaMetrics = { epoch, node, process, ...sizes, ...this.#history.counters() };
     respond({ kind: 'done', value });
   }
 
@@ -195,15 +198,9 @@ export class Server {
   }
 
   #list(index: StatusIndex, { status, after, limit }: Extract<Call, { kind: 'list' }>): Uint8Array[] {
-    const page: Uint8Array[] = [];
-    let bytes = 0;
-    for (const id of index.page(status, after, Math.min(limit, PAGE_SAGAS.value))) {
-      if (bytes >= PAGE_BYTES.value) break;
-      const encoded = encode(this.#stored(id) as SagaRecord);
-      page.push(encoded);
-      bytes += encoded.length;
-    }
-    return page;
+    const ids = index.page(status, after, Math.min(limit, PAGE_SAGAS.value));
+    const encoded = ids.values().map((id) => encode(this.#stored(id) as SagaRecord));
+    return firstPage(encoded, PAGE_BYTES.value);
   }
 
   /** Returns null if the copy is gone. */
@@ -212,12 +209,7 @@ export class Server {
     if (from === 0 && this.#copy?.id !== id)
       this.#copy = { id, sagas: [...state.runs.values()].flatMap(({ stored }) => stored ?? []) };
     if (this.#copy?.id !== id) return null;
-    const sagas: Uint8Array[] = [];
-    for (let bytes = 0; bytes < PAGE_BYTES.value && from + sagas.length < this.#copy.sagas.length; ) {
-      const encoded = encode(this.#copy.sagas[from + sagas.length] as SagaRecord);
-      sagas.push(encoded);
-      bytes += encoded.length;
-    }
+    const sagas = firstPage(this.#copy.sagas.slice(from).values().map(encode), PAGE_BYTES.value);
     if (sagas.length === 0) this.#copy = undefined;
     return { epoch, sagas };
   }
