@@ -92,6 +92,15 @@ describe('a snapshot', () => {
     for (const options of wrong)
       await expect(system.snapshot(options as never)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
   });
+
+  it.each(['timeout', 'signal', 'whenIdle', 'maxBytes', 'cluster'])(
+    'takes the default if %s is undefined',
+    async (name) => {
+      await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+      await system.spawn(Keeper, undefined, { node: 'n1' });
+      expect((await system.snapshot({ [name]: undefined })).actors).toHaveLength(1);
+    },
+  );
 });
 
 describe('a snapshot with whenIdle', () => {

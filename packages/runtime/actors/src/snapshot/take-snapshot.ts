@@ -45,7 +45,8 @@ export interface SnapshotOptions {
   readonly cluster?: boolean | readonly string[];
 }
 
-const SNAPSHOT_DEFAULTS = { timeout: 10_000, whenIdle: false, maxBytes: 1 << 28 } as const;
+const TIMEOUT_DEFAULT: Milliseconds = 10_000;
+const MAX_BYTES_DEFAULT = 1 << 28;
 const KNOWN = ['timeout', 'signal', 'whenIdle', 'maxBytes', 'cluster'];
 /** The abort reasons that are temporary, so that the snapshot is retried. */
 const TEMPORARY: ReadonlySet<unknown> = new Set<AbortReason>([
@@ -73,8 +74,7 @@ export async function takeSnapshot(
   usual?: AbortSignal,
 ): Promise<SystemSnapshot> {
   check(kernel, options);
-  const { signal = usual } = options;
-  const { timeout, whenIdle, maxBytes } = { ...SNAPSHOT_DEFAULTS, ...options };
+  const { signal = usual, timeout = TIMEOUT_DEFAULT, whenIdle = false, maxBytes = MAX_BYTES_DEFAULT } = options;
   const until = kernel.timers.now() + timeout;
   const members = options.cluster ? await enlist(kernel, options.cluster, until, signal) : undefined;
   let atOnce = false;
