@@ -10,8 +10,7 @@ import {
   type Topic,
 } from '@troupe/actors';
 import { type NodeId, ticks } from '@troupe/protocol';
-import type { RaftDefinition, RaftHandle } from '@troupe/raft/service';
-import { defineRaft } from '@troupe/raft/service';
+import { defineRaft, type RaftDefinition, type RaftHandle } from '@troupe/raft/service';
 import type { GroupName } from '@troupe/service-kit';
 import { HOOKS } from '@troupe/state-machine/internal';
 import type { DhtState } from '../core/state/state.ts';

@@ -7,7 +7,8 @@ import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
 import { type Cancel, type ClientHost, type ClientOwner, cachedClient, clientHost } from '@troupe/service-kit';
 import { hadNoEffect } from '@troupe/service-kit/internal';
-import { activeMembers, DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
+import { activeIds } from '../core/ring/ring.ts';
+import { DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
 import {
   type ControlHandle,
   controlName,
@@ -40,7 +41,7 @@ async function open(host: ClientHost, store: string, forget: () => void): Promis
   const description = await describe(host, store);
   const members = new MemberRefs(host, store);
   await members.findRemote();
-  const ids = activeMembers(description.ring).map(({ id }) => id);
+  const ids = activeIds(description.ring);
   const refs = await Promise.all(ids.map((id) => members.find(id)));
   const local = ids.find((_, at) => refs[at]?.node === host.node);
   return new Connection(host, description, members, local, forget);

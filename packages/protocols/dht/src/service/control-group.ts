@@ -2,16 +2,15 @@
  * The store's Raft group. Up to five members of the store are also its voters. The group follows the ring: it replaces
  * voters that have left or lost their log.
  */
-import type { System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { membersOf, type RaftStatus } from '@troupe/raft';
 import { start } from '@troupe/raft/service';
-import { clientHost } from '@troupe/service-kit';
+import type { PlacementOptions } from '@troupe/service-kit';
 import { type ControlResult, errorOf, type Ring, type RingCommand } from '../index.ts';
 import { type ControlHandle, controlName, DhtControl } from './actors.ts';
 import { raftFailure } from './connection.ts';
+import type { StoreContext } from './controller.ts';
 import { dhtError, REFILL_ADVICE } from './errors.ts';
-import type { StoreSettings } from './options.ts';
 import { Recovery } from './recovery.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -23,18 +22,34 @@ export interface Reconciled {
   readonly isHealthy: boolean;
 }
 
-export class ControlGroup {
-  readonly #system: System;
-  readonly #store: string;
-  readonly #directory: StoreDirectory | undefined;
-  #raft: ControlHandle | undefined;
-  #generation = 0;
+/** The group's handle, on threads or across processes. */
+export abstract class StoreGroup {
+  protected readonly store: StoreContext;
+  protected raft: ControlHandle | undefined;
 
-  constructor(system: System, store: string, directory: StoreDirectory | undefined) {
-    this.#system = system;
-    this.#store = store;
-    this.#directory = directory;
+  constructor(store: StoreContext) {
+    this.store = store;
   }
+
+  /** Commits a command and returns the resulting ring. */
+  async submit(command: RingCommand): Promise<Ring> {
+    if (this.raft === undefined) throw errorOf(raftFailure('It is being rebuilt.', false));
+    return ringOf(await this.raft.propose(command).catch((error: unknown) => raftFailure(error, true)));
+  }
+
+  async close(): Promise<void> {
+    await this.raft?.close();
+  }
+
+  protected open(name: string, placement: PlacementOptions, create: boolean): Promise<ControlHandle> {
+    const { system, files } = this.store;
+    const storage = files?.raftStorage(create) ?? 'memory';
+    return start(system, { machine: DhtControl, name, ...placement, storage }).catch(explainRejectedLog);
+  }
+}
+
+export class ControlGroup extends StoreGroup {
+  #generation = 0;
 
   /**
    * Starts the voters and returns the group's ring, which is `ring` unless the group already has one on disk.
@@ -51,12 +66,9 @@ export class ControlGroup {
    * @param placed returns the node of each voter
    * @throws (rejects) TROUPE_STORAGE_MISSING
    */
-  async reopen(
-    files: StoreDirectory,
-    { firstRing, acceptDataLoss }: StoreSettings,
-    placed: (ids: readonly string[]) => ReadonlyMap<string, string>,
-  ): Promise<Ring> {
-    const recovery = new Recovery(clientHost(this.#system), this.#store, files);
+  async reopen(files: StoreDirectory, placed: (ids: readonly string[]) => ReadonlyMap<string, string>): Promise<Ring> {
+    const { name, firstRing, acceptDataLoss } = this.store.settings;
+    const recovery = new Recovery(this.store.host, name, files);
     if (!(await recovery.isPrepared)) {
       const found = await files.voters();
       const raft = found.length === 0 ? undefined : await this.#open(placed(found));
@@ -79,20 +91,16 @@ export class ControlGroup {
   }
 
   #open(voters: ReadonlyMap<string, string>): Promise<ControlHandle> {
-    const name = controlName(this.#store);
-    return start(this.#system, {
-      machine: DhtControl,
-      // Clients never find a rebuilt group, so they cannot mistake a lost strong key for an absent one.
-      name: this.#generation === 0 ? name : `${name}-${this.#generation}`,
-      nodes: Object.fromEntries(voters),
-      storage: this.#directory?.raftStorage(this.#directory.isNew) ?? 'memory',
-    }).catch(explainRejectedLog);
+    const { settings, files } = this.store;
+    // Clients never find a rebuilt group, so they cannot mistake a lost strong key for an absent one.
+    const name = controlName(settings.name) + (this.#generation === 0 ? '' : `-${this.#generation}`);
+    return this.open(name, { nodes: Object.fromEntries(voters) }, files?.isNew === true);
   }
 
   async #create(raft: ControlHandle, ring: Ring): Promise<Ring> {
     try {
       const current = ringOf(await raft.propose({ kind: 'create', ring }));
-      this.#raft = raft;
+      this.raft = raft;
       return current;
     } catch (error) {
       await raft.close();
@@ -100,18 +108,11 @@ export class ControlGroup {
     }
   }
 
-  submit(command: RingCommand): Promise<Ring> {
-    return commit(this.#raft, command);
-  }
-
-  /**
-   * Brings the voters in line with the ring. Calls must not overlap.
-   *
-   * @param latest returns the newest ring that has left this group
-   */
-  async reconcile(latest: () => Ring, nodeOf: (id: string) => string): Promise<Reconciled> {
-    const raft = this.#raft;
-    if (raft === undefined) return await this.#rebuild(latest, nodeOf);
+  /** Brings the voters in line with the ring. Calls must not overlap. */
+  async reconcile(nodeOf: (id: string) => string): Promise<Reconciled> {
+    const { system, files } = this.store;
+    const { raft } = this;
+    if (raft === undefined) return await this.#rebuild(nodeOf);
     const statuses = await raft.status();
     const answers = newestFirst(statuses);
     const [newest] = answers;
@@ -123,19 +124,18 @@ export class ControlGroup {
       return isMissing || isTroupeError(status, 'TROUPE_CORE_STORAGE_LOST');
     };
     const intact = voters.filter((id) => !isLost(id));
-    if (this.#directory === undefined && 2 * intact.length <= voters.length) return await this.#rebuild(latest, nodeOf);
+    if (files === undefined && 2 * intact.length <= voters.length) return await this.#rebuild(nodeOf);
     // A read would wait for its whole timeout, although the next node that restarts may show that the majority is lost.
-    if (this.#directory === undefined && 2 * answers.length <= voters.length)
-      return { ring: latest(), isHealthy: false };
+    if (files === undefined && 2 * answers.length <= voters.length) return { ring: this.store.ring, isHealthy: false };
 
     const ring = ringOf(await raft.read({ kind: 'ring' }));
     for (const id of known) if (!intact.includes(id)) await this.#remove(raft, id);
     const eligible = eligibleVoters(ring);
     const staying = intact.filter((id) => eligible.includes(id));
-    const candidates = eligible.filter((id) => !intact.includes(id) && this.#system.nodes.includes(nodeOf(id)));
+    const candidates = eligible.filter((id) => !intact.includes(id) && system.nodes.includes(nodeOf(id)));
     const added = candidates.slice(0, VOTERS_MAX - staying.length);
     for (const id of added) {
-      await this.#directory?.deleteVoter(id);
+      await files?.deleteVoter(id);
       await raft.join(id, { node: nodeOf(id) });
     }
     if (staying.length + added.length > 0) {
@@ -144,29 +144,25 @@ export class ControlGroup {
     return { ring, isHealthy: staying.every((id) => answers.some(({ self }) => self === id)) };
   }
 
-  async close(): Promise<void> {
-    await this.#raft?.close();
-  }
-
   async #remove(raft: ControlHandle, id: string): Promise<void> {
     await raft.remove(id);
-    await this.#directory?.deleteVoter(id);
+    await this.store.files?.deleteVoter(id);
   }
 
   /**
    * A majority of the in-memory voters has crashed, so the group can never commit again. Every ring that a member knows
    * has passed through the controller, so a new group can continue from the controller's ring.
    */
-  async #rebuild(latest: () => Ring, nodeOf: (id: string) => string): Promise<Reconciled> {
-    const lost = this.#raft;
-    this.#raft = undefined;
+  async #rebuild(nodeOf: (id: string) => string): Promise<Reconciled> {
+    const lost = this.raft;
+    this.raft = undefined;
     await lost?.close();
-    const ring = latest();
+    const { system, host, settings, ring } = this.store;
     if (this.#generation++ === 0 && ring.layout.strongPrefixes.length > 0) {
       const message = 'a majority of the in-memory voters crashed: the strong keys are lost and stay unavailable';
-      clientHost(this.#system).log.error({ store: this.#store }, message);
+      host.log.error({ store: settings.name }, message);
     }
-    const running = (ring.next ?? ring.members).filter(({ id }) => this.#system.nodes.includes(nodeOf(id)));
+    const running = (ring.next ?? ring.members).filter(({ id }) => system.nodes.includes(nodeOf(id)));
     const voters = new Map(running.slice(0, VOTERS_MAX).map(({ id }) => [id, nodeOf(id)]));
     return { ring: await this.start(voters, ring), isHealthy: false };
   }
@@ -184,18 +180,12 @@ function eligibleVoters({ members, next }: Ring): string[] {
 }
 
 /** Raft's own advice names options that a DHT does not have. */
-export function explainRejectedLog(error: unknown): never {
+function explainRejectedLog(error: unknown): never {
   if (isTroupeError(error, 'TROUPE_GROUP_STORE_OUTDATED'))
     error.message = `The Raft log at ${error.data['path']} is an older copy. Mount the current files. ${REFILL_ADVICE} If all members were set back on purpose, stop them and run 'troupe accept' on their directories.`;
   else if (isTroupeError(error, 'TROUPE_RAFT_FOREIGN_STORE'))
     error.message += " If the DHT was recovered from another process, delete this process's folder 'raft'.";
   throw error;
-}
-
-/** Commits a command and returns the resulting ring. */
-export async function commit(raft: ControlHandle | undefined, command: RingCommand): Promise<Ring> {
-  if (raft === undefined) throw errorOf(raftFailure('It is being rebuilt.', false));
-  return ringOf(await raft.propose(command).catch((error: unknown) => raftFailure(error, true)));
 }
 
 export function ringOf(result: ControlResult): Ring {

@@ -7,9 +7,10 @@
 import type { RefOf, System } from '@troupe/actors';
 import { assert, isTroupeError, type NodeId } from '@troupe/protocol';
 import { type ClientHost, clientHost, limitedCall } from '@troupe/service-kit';
-import { activeMembers, isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
+import { activeIds } from '../core/ring/ring.ts';
+import { isLeaving, type NewMember, type Ring, type RingCommand } from '../index.ts';
 import { type DhtDirectory, type MemberEvent, memberTopic, ringTopic } from './actors.ts';
-import type { Deployment, DeploymentOwner } from './deployment.ts';
+import type { Deployment } from './deployment.ts';
 import { dhtError, handleClosed } from './errors.ts';
 import { MemberActors } from './member-actors.ts';
 import { mustHaveReplicas, reportLostKeys } from './member-list.ts';
@@ -24,18 +25,22 @@ import { ThreadDeployment } from './thread-deployment.ts';
 
 type DirectoryRef = RefOf<typeof DhtDirectory> & AsyncDisposable;
 
+/** What the parts of the control plane read from their controller. */
+export type StoreContext = Pick<Controller, 'system' | 'host' | 'settings' | 'files' | 'ring'>;
+
 const VOTER_POLL_DELAY = 100;
 
-export class Controller implements DeploymentOwner {
+export class Controller {
   readonly rebalancer: Rebalancer;
   readonly system: System;
+  readonly host: ClientHost;
   readonly settings: StoreSettings;
   readonly files: StoreDirectory | undefined;
   readonly members: MemberActors;
   readonly phases: MemberPhases = new MemberPhases();
   readonly reconciler: ReconcileLoop;
+  /** The node of each local member. */
   readonly nodes: Map<string, string>;
-  readonly #host: ClientHost;
   readonly #directory: DirectoryRef;
   readonly #deployment: Deployment;
   readonly #subscriptions: (() => void)[] = [];
@@ -51,7 +56,7 @@ export class Controller implements DeploymentOwner {
 
   constructor(system: System, settings: StoreSettings, files: StoreDirectory | undefined, directory: DirectoryRef) {
     this.system = system;
-    this.#host = clientHost(system);
+    this.host = clientHost(system);
     this.settings = settings;
     this.files = files;
     this.#directory = directory;
@@ -59,9 +64,9 @@ export class Controller implements DeploymentOwner {
     this.nodes = new Map(settings.nodes);
     const { process } = settings;
     this.#deployment = process === undefined ? new ThreadDeployment(this) : new ProcessDeployment(this, process);
-    this.members = new MemberActors(system, settings, files, directory, () => this.#ring);
-    this.reconciler = new ReconcileLoop(this.#host, () => this.#reconcile());
-    this.rebalancer = new Rebalancer(this.#host, this.members.refs, settings);
+    this.members = new MemberActors(this, directory);
+    this.reconciler = new ReconcileLoop(this.host, () => this.#reconcile());
+    this.rebalancer = new Rebalancer(this.host, this.members.refs, settings);
   }
 
   get ring(): Ring {
@@ -84,8 +89,8 @@ export class Controller implements DeploymentOwner {
   async start(): Promise<void> {
     const isReopened = this.files?.isNew === false;
     this.#subscriptions.push(
-      this.#host.onEnd(() => this.#stopWorking()),
-      this.#host.beforeShutdown(async (phase) => (this.#isSystemStopping = phase === 'stopping')),
+      this.host.onEnd(() => this.#stopWorking()),
+      this.host.beforeShutdown(async (phase) => (this.#isSystemStopping = phase === 'stopping')),
     );
     await this.#deployment.start();
     // The store must be complete on disk before clients attach.
@@ -95,6 +100,7 @@ export class Controller implements DeploymentOwner {
     await this.#deployment.beginReconciling(isReopened);
   }
 
+  /** Replaces the ring during the start, without announcing it. */
   startFrom(ring: Ring): void {
     assert(!this.isServing, 'every ring to be announced once clients can attach', { epoch: ring.epoch });
     this.#ring = ring;
@@ -104,6 +110,7 @@ export class Controller implements DeploymentOwner {
     this.#subscriptions.push(unsubscribe);
   }
 
+  /** @param restarted whether the members have run before */
   async startMembers(nodes: ReadonlyMap<string, string>, restarted: boolean): Promise<void> {
     const files = this.files;
     assert(this.members.ids.length === 0, 'the members to start once', { running: this.members.ids });
@@ -115,7 +122,7 @@ export class Controller implements DeploymentOwner {
     this.rebalancer.begin(this.#ring.epoch);
     this.#subscriptions.push(
       this.system.subscribe(memberTopic(this.settings.name), (event) => this.#onMemberEvent(event)),
-      this.#host.onNodeUp(() => {
+      this.host.onNodeUp(() => {
         this.reconciler.request();
         if (this.isOnDisk) for (const id of this.members.ids) this.members.catchUp.begin(id);
       }),
@@ -178,10 +185,10 @@ export class Controller implements DeploymentOwner {
 
   /** Resolves when a member that has left the ring no longer votes, so that its process can be stopped. */
   async departed(id: string): Promise<void> {
-    const isMember = (): boolean => activeMembers(this.#ring).some((member) => member.id === id);
+    const isMember = (): boolean => activeIds(this.#ring).includes(id as NodeId);
     while (!isMember() && (await this.#deployment.group.voters?.has(id).catch(() => true))) {
       this.#mustBeOpen();
-      await this.#host.sleep(VOTER_POLL_DELAY);
+      await this.host.sleep(VOTER_POLL_DELAY);
     }
   }
 
@@ -190,7 +197,7 @@ export class Controller implements DeploymentOwner {
     const { catchUp, ids, records } = this.members;
     const [stalled] = await Promise.all([
       this.members.stalled(this.#ring, timeout),
-      limitedCall(this.#host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {}),
+      limitedCall(this.host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {}),
     ]);
     const { voters } = this.#deployment.group;
     const catchingUp = ids.filter((id) => catchUp.has(id) || voters?.isJoining);
@@ -272,11 +279,12 @@ export class Controller implements DeploymentOwner {
     if (this.phases.of(id) !== 'retiring' && isLeaving(this.#ring, id)) await this.#deployment.prepareLeave(id);
   }
 
+  /** Announces a committed ring, if it is newer than the current one. */
   adopt(ring: Ring): void {
     const former = this.#ring;
     if (ring.epoch <= former.epoch || this.#isClosed) return;
     this.#ring = ring;
-    reportLostKeys(this.#host.log, former, ring);
+    reportLostKeys(this.host.log, former, ring);
     // The progress of a finished transition stays readable.
     if (ring.next !== null) this.rebalancer.begin(ring.epoch);
     else {
@@ -286,8 +294,8 @@ export class Controller implements DeploymentOwner {
     if (this.isServing) this.#describe().catch(() => {});
     this.system.publish(ringTopic(this.settings.name), ring);
     for (const id of this.members.ids) this.members.tell(id, { kind: 'ring', ring });
-    const active = new Set(activeMembers(ring).map(({ id }) => id));
-    for (const { id } of activeMembers(former)) {
+    const active = new Set(activeIds(ring));
+    for (const id of activeIds(former)) {
       if (active.has(id) || !this.#deployment.shouldRetire(id, former)) continue;
       // The pause lets the member finish the operations that it coordinates.
       void this.#retire(id, 2 * this.settings.core.retryTicks, ring.next === null);
@@ -300,7 +308,7 @@ export class Controller implements DeploymentOwner {
   /** @param deletesFiles whether the member holds nothing that the others lack */
   #retire(id: string, delay: number, deletesFiles: boolean): Promise<void> {
     const retire = async (): Promise<void> => {
-      await this.#host.sleep(delay);
+      await this.host.sleep(delay);
       await this.members.stop(id);
       if (deletesFiles) await this.files?.deleteMember(id);
     };
@@ -330,7 +338,7 @@ export class Controller implements DeploymentOwner {
     if (this.#loggedLosses.has(member)) return;
     this.#loggedLosses.add(member);
     const message = 'the files of a member are missing: refilling it from the other replicas';
-    this.#host.log.warn({ store: this.settings.name, member }, message);
+    this.host.log.warn({ store: this.settings.name, member }, message);
   }
 
   #mustBeOpen(): void {
@@ -338,6 +346,6 @@ export class Controller implements DeploymentOwner {
   }
 
   #warn(err: unknown, message: string): undefined {
-    if (!this.#isClosed && !this.#isSystemStopping) this.#host.log.warn({ store: this.settings.name, err }, message);
+    if (!this.#isClosed && !this.#isSystemStopping) this.host.log.warn({ store: this.settings.name, err }, message);
   }
 }

@@ -1,11 +1,9 @@
 /** Runs a SWIM member beside each member of the store, and gives each member the failures that its own SWIM member sees. */
-import type { System } from '@troupe/actors';
-import type { Membership } from '@troupe/membership/service';
-import { attach, start } from '@troupe/membership/service';
+import { attach, type Membership, start } from '@troupe/membership/service';
 import type { NodeId } from '@troupe/protocol';
-import { type Cancel, clientHost } from '@troupe/service-kit';
+import type { Cancel } from '@troupe/service-kit';
 import { DhtViewRelay, viewTopic } from './actors.ts';
-import type { StoreSettings } from './options.ts';
+import type { StoreContext } from './controller.ts';
 import { reportsUsage, usageTopic } from './usage-reports.ts';
 
 /**
@@ -17,8 +15,7 @@ const STABLE_MULTIPLIER = { usual: 4, rare: 100 } as const;
 type Report = (observer: NodeId, unreachable: readonly NodeId[]) => void;
 
 export class FailureDetector {
-  readonly #system: System;
-  readonly #store: string;
+  readonly #store: StoreContext;
   readonly #name: string;
   readonly #report: Report;
   readonly #views = new Map<string, Membership>();
@@ -29,31 +26,30 @@ export class FailureDetector {
   #unsubscribeUsage: Cancel | undefined;
   #probedAt = -Infinity;
 
-  constructor(system: System, store: string, report: Report) {
-    this.#system = system;
+  constructor(store: StoreContext, report: Report) {
     this.#store = store;
-    this.#name = `${store}.members`;
+    this.#name = `${store.settings.name}.members`;
     this.#report = report;
   }
 
   /** @param nodes the node of each member */
-  async start(nodes: ReadonlyMap<string, string>, settings: StoreSettings): Promise<void> {
-    const { probeInterval, hasProbeInterval, core } = settings;
-    const host = clientHost(this.#system);
+  async start(nodes: ReadonlyMap<string, string>): Promise<void> {
+    const { system, host, settings } = this.#store;
+    const { name, probeInterval, hasProbeInterval, core } = settings;
     // The handles fetch a view when it changes. Their usual polling would cost more CPU time than the rest of an idle store.
-    this.#unsubscribe = host.subscribe(viewTopic(this.#store), (id) => {
+    this.#unsubscribe = host.subscribe(viewTopic(name), (id) => {
       this.#views.get(id)?.refresh();
       this.#cluster?.refresh();
     });
-    const subscriber = await host.spawn(DhtViewRelay, this.#store, { node: host.node });
+    const subscriber = await host.spawn(DhtViewRelay, name, { node: host.node });
     this.#relay = subscriber;
     const rate = !hasProbeInterval && reportsUsage(host) ? 'rare' : 'usual';
     if (rate === 'rare')
-      this.#unsubscribeUsage = host.subscribe(usageTopic(this.#store), () => this.#probe(host.now(), probeInterval));
+      this.#unsubscribeUsage = host.subscribe(usageTopic(name), () => this.#probe(host.now(), probeInterval));
     // With any other strategy, a member that notices a partition later would serve in the minority for longer.
     const stableMultiplier = core.partitionStrategy === 'continue' ? STABLE_MULTIPLIER[rate] : 1;
     const options = { name: this.#name, nodes: Object.fromEntries(nodes), probeInterval, stableMultiplier, subscriber };
-    this.#cluster = await start(this.#system, options);
+    this.#cluster = await start(system, options);
     this.#cluster.refresh();
     await Promise.all([...nodes.keys()].map((id) => this.#observe(id)));
   }
@@ -102,7 +98,7 @@ export class FailureDetector {
   }
 
   async #observe(id: string): Promise<void> {
-    const view = await attach(this.#system, { name: this.#name, member: id });
+    const view = await attach(this.#store.system, { name: this.#name, member: id });
     this.#views.set(id, view);
     view.refresh();
     view.watch(() => this.report(id));

@@ -1,16 +1,15 @@
 /** Starts and stops the member actors of a store, each with its failure detector. */
-import type { CoreSubscriber, OwnedRef, Ref, System } from '@troupe/actors';
+import type { CoreSubscriber, OwnedRef, Ref } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { clientHost, limitedCall, spawnMember } from '@troupe/service-kit';
+import { limitedCall, spawnMember } from '@troupe/service-kit';
 import { activeMembers, type BatchReply, type Dht, type DhtRequest, type DhtStatus, type Ring } from '../index.ts';
 import { DhtMember, DhtMemoryMember, groupName } from './actors.ts';
 import { CatchUp } from './catch-up.ts';
+import type { StoreContext } from './controller.ts';
 import { FailureDetector } from './failure-detector.ts';
 import { MemberRecords } from './member-records.ts';
 import { MemberRefs } from './member-refs.ts';
-import type { StoreSettings } from './options.ts';
 import { ProcessDetector } from './process-detector.ts';
-import type { StoreDirectory } from './store-directory.ts';
 
 /** A member answers its first request only after it has loaded its records. In milliseconds. */
 const START_TIMEOUT = 600_000;
@@ -21,40 +20,27 @@ export class MemberActors {
   readonly records: MemberRecords;
   readonly catchUp: CatchUp;
   readonly detector: FailureDetector | ProcessDetector;
-  readonly #system: System;
-  readonly #settings: StoreSettings;
-  readonly #directory: StoreDirectory | undefined;
+  readonly #store: StoreContext;
   readonly #subscriber: Ref<CoreSubscriber<Dht>>;
   readonly #running = new Map<string, Promise<OwnedRef<unknown>>>();
 
-  /**
-   * @param subscriber receives the members' indications
-   * @param ring returns the current ring
-   */
-  constructor(
-    system: System,
-    settings: StoreSettings,
-    directory: StoreDirectory | undefined,
-    subscriber: Ref<CoreSubscriber<Dht>>,
-    ring: () => Ring,
-  ) {
-    this.#system = system;
-    this.#settings = settings;
-    this.#directory = directory;
-    this.#subscriber = subscriber;
-    this.refs = new MemberRefs(clientHost(system), settings.name);
-    this.records = new MemberRecords(clientHost(system), settings, directory);
-    this.catchUp = new CatchUp(clientHost(system), this.refs);
+  /** @param subscriber receives the members' indications */
+  constructor(store: StoreContext, subscriber: Ref<CoreSubscriber<Dht>>) {
+    const { host, settings } = store;
     const { name, process } = settings;
+    this.#store = store;
+    this.#subscriber = subscriber;
+    this.refs = new MemberRefs(host, name);
+    this.records = new MemberRecords(store);
+    this.catchUp = new CatchUp(host, this.refs);
     const suspect = (id: string, members: readonly NodeId[]): void => {
-      if (members.length > 0 && settings.hasDefaultQuorums) clientHost(system).defaults.warn('strictDhtQuorums');
+      if (members.length > 0 && settings.hasDefaultQuorums) host.defaults.warn('strictDhtQuorums');
       this.tell(id, { kind: 'suspect', members });
     };
-    const ids = (): NodeId[] => activeMembers(ring()).map(({ id }) => id);
     this.detector =
       process === undefined
-        ? new FailureDetector(system, name, suspect)
-        : new ProcessDetector(system, name, ids, (members) => suspect(process.self, members));
+        ? new FailureDetector(store, suspect)
+        : new ProcessDetector(store, (members) => suspect(process.self, members));
   }
 
   get ids(): readonly string[] {
@@ -68,9 +54,9 @@ export class MemberActors {
    */
   async startAll(nodes: ReadonlyMap<string, string>, ring: Ring, restarted: boolean): Promise<void> {
     const members = [...nodes].map(([id, node]) => this.#spawn(id, node, ring, restarted));
-    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes, this.#settings)]);
+    const outcomes = await Promise.allSettled([...members, this.detector.start(nodes)]);
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
-    if (restarted && this.#directory !== undefined) for (const id of nodes.keys()) this.catchUp.begin(id);
+    if (restarted && this.#store.files !== undefined) for (const id of nodes.keys()) this.catchUp.begin(id);
   }
 
   /** Starts a member that the ring does not list yet. */
@@ -87,7 +73,7 @@ export class MemberActors {
   /** Whether a member, also of another process, answers and has not lost its data. */
   hasData(id: string): Promise<boolean> {
     return this.refs
-      .ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: this.#settings.core.timeoutTicks })
+      .ask<DhtStatus>(id as NodeId, { kind: 'status' }, { timeout: this.#store.settings.core.timeoutTicks })
       .then(
         ({ member, role, ring, isOutdated }) => role !== 'outside' && !isOutdated && !ring.lost.includes(member),
         () => false,
@@ -96,12 +82,10 @@ export class MemberActors {
 
   /** Returns the members, also of other processes, whose writes so far are not on disk within the timeout. */
   async stalled(ring: Ring, timeout: number): Promise<string[]> {
-    if (this.#directory === undefined) return [];
+    if (this.#store.files === undefined) return [];
     const probe = { kind: 'fetch', epoch: ring.epoch, keys: [], compared: [], durable: true, large: false } as const;
     const probes = activeMembers(ring).map(({ id }) =>
-      limitedCall(clientHost(this.#system), `the disk of ${id}`, { timeout }, () =>
-        this.refs.ask(id, probe, { timeout }),
-      ).then(
+      limitedCall(this.#store.host, `the disk of ${id}`, { timeout }, () => this.refs.ask(id, probe, { timeout })).then(
         () => [],
         () => [id],
       ),
@@ -126,20 +110,20 @@ export class MemberActors {
   }
 
   async #spawn(id: string, node: string, ring: Ring, restarted: boolean): Promise<void> {
-    const { name, core, process } = this.#settings;
+    const { name, core, process } = this.#store.settings;
     const self = id as NodeId;
     const origin = process && (await this.records.originOf(self));
-    const options = { ...core, self, nodes: [self], ring, restarted, origin, volume: this.#directory?.volumeOf(id) };
+    const options = { ...core, self, nodes: [self], ring, restarted, origin, volume: this.#store.files?.volumeOf(id) };
     const start = { group: name, options, subscriber: this.#subscriber };
     const where = { ...groupName(name), node, isClustered: process !== undefined };
     const definition = process === undefined && !core.durable ? DhtMemoryMember : DhtMember;
-    const spawning = spawnMember(clientHost(this.#system), definition, start, where);
+    const spawning = spawnMember(this.#store.host, definition, start, where);
     this.#running.set(id, spawning);
     await spawning;
     await this.ringOf(id);
     // The token is the member's clock, which every write advances.
     const position = async () => (await this.refs.ask<BatchReply>(self, EMPTY_BATCH, {})).token;
-    await this.records.started(self, process ? origin : this.#directory?.id, { stop: () => this.stop(id), position });
+    await this.records.started(self, process ? origin : this.#store.files?.id, { stop: () => this.stop(id), position });
   }
 
   async #stop(id: string): Promise<void> {

@@ -1,6 +1,7 @@
 /** Compares the members in the options of `start` with those that a store on disk remembers. */
 import type { ClientHost } from '@troupe/service-kit';
 import { lostPartitionsOf } from '../core/ring/placement.ts';
+import { activeIds } from '../core/ring/ring.ts';
 import { activeMembers, findMember, placementOf, type Ring } from '../index.ts';
 import { dhtError } from './errors.ts';
 import type { StoreStatus } from './inspect.ts';
@@ -8,7 +9,7 @@ import type { StoreSettings } from './options.ts';
 
 /** Checks the list of a start that continues an interrupted creation. @throws TROUPE_GROUP_MISMATCH */
 export function mustListFounders(settings: StoreSettings, founders: readonly string[]): void {
-  const listed = idsOf(settings.firstRing);
+  const listed = activeIds(settings.firstRing);
   if (listed.length === founders.length && listed.every((id) => founders.includes(id))) return;
   const message = mismatch(settings, founders, 'its first start was interrupted. Repeat it, or empty the directory');
   throw dhtError('TROUPE_GROUP_MISMATCH', message, { group: settings.name, members: listed, theirs: founders });
@@ -27,8 +28,8 @@ export function listMismatch(
   founders: readonly string[] | undefined,
   joining: readonly string[] = [],
 ): string | undefined {
-  const listed = idsOf(settings.firstRing);
-  const stored = idsOf(ring);
+  const listed = activeIds(settings.firstRing);
+  const stored = activeIds(ring);
   const known = [...stored, ...joining, ...(founders ?? (ring.epoch === 1 ? [] : listed))];
   const added = listed.filter((id) => !known.includes(id));
   if (added.length > 0) {
@@ -87,12 +88,8 @@ export function reportLostKeys(log: ClientHost['log'], before: Ring, after: Ring
   log.error({ store: after.layout.store, members: after.lost, partitions }, message);
 }
 
-function idsOf(ring: Ring): string[] {
-  return activeMembers(ring).map(({ id }) => id);
-}
-
 function mismatch({ name, firstRing, process }: StoreSettings, stored: readonly string[], advice: string): string {
-  const members = idsOf(firstRing);
+  const members = activeIds(firstRing);
   const option = process === undefined ? 'nodes' : 'processes';
   return `The store '${name}' has the members ${stored.join(', ')}, but '${option}' lists ${members.join(', ')}: ${advice}.`;
 }

@@ -4,12 +4,11 @@
  */
 import { join } from 'node:path';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientHost, listMember, type StoreLocation, writeDurably } from '@troupe/service-kit';
+import { listMember, type StoreLocation, writeDurably } from '@troupe/service-kit';
 import { askPresences, RecordKeeper, readOrigin } from '@troupe/service-kit/internal';
 import { controlName, groupName } from './actors.ts';
+import type { StoreContext } from './controller.ts';
 import { REFILL_ADVICE } from './errors.ts';
-import type { StoreSettings } from './options.ts';
-import type { StoreDirectory } from './store-directory.ts';
 
 type RunningMember = Parameters<RecordKeeper['started']>[1];
 
@@ -22,18 +21,15 @@ interface Running {
 
 export class MemberRecords {
   readonly #keeper: RecordKeeper;
-  readonly #host: ClientHost;
-  readonly #settings: StoreSettings;
-  readonly #files: StoreDirectory | undefined;
+  readonly #store: StoreContext;
   readonly #checked: NodeId[] = [];
   readonly #running = new Map<NodeId, Running>();
   /** Answers the other processes, and shows the member in `troupe cluster status`. */
   #listing: AsyncDisposable | undefined;
 
-  constructor(host: ClientHost, settings: StoreSettings, files: StoreDirectory | undefined) {
-    this.#host = host;
-    this.#settings = settings;
-    this.#files = files;
+  constructor(store: StoreContext) {
+    const { host, settings } = store;
+    this.#store = store;
     this.#keeper = new RecordKeeper(host, {
       ...groupName(settings.name),
       placement: { members: this.#checked, isClustered: settings.process !== undefined },
@@ -48,10 +44,10 @@ export class MemberRecords {
    * @throws (rejects) TROUPE_GROUP_STORE_OUTDATED, TROUPE_DHT_FOREIGN_DIRECTORY
    */
   async check(ids: readonly string[]): Promise<void> {
-    const { name, process } = this.#settings;
-    const keeper = this.#files && this.#keeper;
+    const { name, process } = this.#store.settings;
+    const keeper = this.#store.files && this.#keeper;
     if (process !== undefined)
-      this.#listing = await listMember(this.#host, groupName(name), process.self as NodeId, keeper);
+      this.#listing = await listMember(this.#store.host, groupName(name), process.self as NodeId, keeper);
     this.#checked.push(...(ids as readonly NodeId[]));
     await keeper?.check(this.#checked);
     for (const id of this.#checked) keeper?.mustMatch(id);
@@ -59,12 +55,12 @@ export class MemberRecords {
 
   /** In a cluster, returns the origin in a member's volume, or else the one that the voters report. */
   async originOf(self: NodeId): Promise<string | undefined> {
-    const { name } = this.#settings;
+    const { name } = this.#store.settings;
     const location = this.#locate(self);
     if (location === null) return undefined;
-    const stored = await readOrigin(location, this.#host.disk);
+    const stored = await readOrigin(location, this.#store.host.disk);
     if (stored !== undefined) return stored;
-    const all = await askPresences(this.#host);
+    const all = await askPresences(this.#store.host);
     const voters = all.filter(({ group, phase }) => group === controlName(name) && phase === 'running');
     const members = all.filter(({ protocol, group }) => protocol === 'dht' && group === name);
     const known = members.find((each) => each.record?.origin && voters.some((voter) => voter.self === each.self));
@@ -83,7 +79,7 @@ export class MemberRecords {
     const running = this.#running.get(self);
     if (running === undefined) return;
     await (running.written = running.written.then(async () => {
-      const stored = await readOrigin(this.#locate(self) as StoreLocation, this.#host.disk);
+      const stored = await readOrigin(this.#locate(self) as StoreLocation, this.#store.host.disk);
       if (stored === undefined) await this.#stamp(self, running.origin, running.member);
     }));
   }
@@ -115,7 +111,7 @@ export class MemberRecords {
   }
 
   async #stamp(self: NodeId, origin: string | undefined, member: RunningMember): Promise<void> {
-    const { disk, log } = this.#host;
+    const { disk, log } = this.#store.host;
     const location = this.#locate(self);
     if (location === null) return;
     try {
@@ -132,8 +128,7 @@ export class MemberRecords {
   }
 
   #locate(self: NodeId): StoreLocation | null {
-    return this.#files === undefined
-      ? null
-      : { path: this.#files.volumeOf(self).path, cluster: this.#settings.name, self };
+    const { settings, files } = this.#store;
+    return files === undefined ? null : { path: files.volumeOf(self).path, cluster: settings.name, self };
   }
 }

@@ -1,10 +1,11 @@
 /** A store across processes. Each process has a controller, which looks after that process's member only. */
 import type { Cluster } from '@troupe/actors';
-import { clientHost, watchMembers } from '@troupe/service-kit';
+import { watchMembers } from '@troupe/service-kit';
 import { isLeaving, type Ring } from '../index.ts';
 import { groupName } from './actors.ts';
 import type { Reconciled } from './control-group.ts';
-import type { Deployment, DeploymentOwner } from './deployment.ts';
+import type { Controller } from './controller.ts';
+import type { Deployment } from './deployment.ts';
 import { dhtError } from './errors.ts';
 import { listMismatch } from './member-list.ts';
 import type { ProcessSettings } from './options.ts';
@@ -16,16 +17,16 @@ const QUORUM_WAIT = 2_000;
 export class ProcessDeployment implements Deployment {
   readonly isOnThreads = false;
   readonly group: ProcessGroup;
-  readonly #owner: DeploymentOwner;
+  readonly #owner: Controller;
 
-  constructor(owner: DeploymentOwner, process: ProcessSettings) {
+  constructor(owner: Controller, process: ProcessSettings) {
     this.#owner = owner;
-    this.group = new ProcessGroup(owner.system, owner.settings, process, owner.files);
+    this.group = new ProcessGroup(owner, process);
   }
 
   async start(): Promise<void> {
     const owner = this.#owner;
-    const { system, settings, files, nodes, members, reconciler } = owner;
+    const { host, settings, files, nodes, members, reconciler } = owner;
     await members.records.check([...nodes.keys()]);
     const committed = await this.group.start(() => owner.isServing && reconciler.request());
     if (committed !== undefined) owner.startFrom(committed);
@@ -41,17 +42,17 @@ export class ProcessDeployment implements Deployment {
     // The ring may have changed while this process was down.
     owner.adopt(await this.group.ring({ timeout: QUORUM_WAIT }).catch(() => owner.ring));
     const mismatch = listMismatch(settings, owner.ring, files.founders);
-    if (mismatch !== undefined) clientHost(system).log.warn({ store: settings.name }, mismatch);
+    if (mismatch !== undefined) host.log.warn({ store: settings.name }, mismatch);
   }
 
   async beginReconciling(isReopened: boolean): Promise<void> {
-    const { system, settings, reconciler } = this.#owner;
+    const { system, host, settings, reconciler } = this.#owner;
     this.#owner.onClose((system.cluster as Cluster).watch(() => reconciler.request()));
     // A process that regains contact may have been removed meanwhile, even if the view has not changed.
-    this.#owner.onClose(watchMembers(clientHost(system), groupName(settings.name), () => reconciler.request()));
+    this.#owner.onClose(watchMembers(host, groupName(settings.name), () => reconciler.request()));
     // The first reconciliation adds a new process's member to the ring. After a full stop it has no quorum.
     reconciler.request();
-    await (isReopened ? Promise.race([reconciler.idle, clientHost(system).sleep(QUORUM_WAIT)]) : reconciler.idle);
+    await (isReopened ? Promise.race([reconciler.idle, host.sleep(QUORUM_WAIT)]) : reconciler.idle);
   }
 
   reconcile(): Promise<Reconciled> {

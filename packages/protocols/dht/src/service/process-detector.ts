@@ -3,38 +3,32 @@
  * `system.cluster`, or if this process has no contact with it. The second condition covers a minority partition, in which
  * the view cannot change.
  */
-import type { Cluster, System } from '@troupe/actors';
+import type { Cluster } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
-import { type ClientHost, clientHost, watchMembers } from '@troupe/service-kit';
+import { watchMembers } from '@troupe/service-kit';
+import { activeIds } from '../core/ring/ring.ts';
 import { groupName } from './actors.ts';
+import type { StoreContext } from './controller.ts';
 
 /** How long a start waits for contact with the other members, in milliseconds. */
 const CONTACT_TIMEOUT = 3_000;
 const POLL_DELAY = 10;
 
 export class ProcessDetector {
-  readonly #host: ClientHost;
+  readonly #store: StoreContext;
   readonly #cluster: Cluster;
-  readonly #members: () => readonly NodeId[];
   readonly #report: (unreachable: readonly NodeId[]) => void;
   readonly #subscriptions: (() => void)[];
   #inContact: ReadonlyMap<NodeId, unknown> = new Map();
   #isStarted = false;
 
-  /** @param members returns the members of the current ring */
-  constructor(
-    system: System,
-    store: string,
-    members: () => readonly NodeId[],
-    report: (unreachable: readonly NodeId[]) => void,
-  ) {
-    this.#host = clientHost(system);
-    this.#cluster = system.cluster as Cluster;
-    this.#members = members;
+  constructor(store: StoreContext, report: (unreachable: readonly NodeId[]) => void) {
+    this.#store = store;
+    this.#cluster = store.system.cluster as Cluster;
     this.#report = report;
     this.#subscriptions = [
       this.#cluster.watch(() => this.report()),
-      watchMembers(this.#host, groupName(store), (found) => {
+      watchMembers(store.host, groupName(store.settings.name), (found) => {
         this.#inContact = found;
         this.report();
       }),
@@ -43,9 +37,10 @@ export class ProcessDetector {
 
   /** Waits briefly for the other members, so that the first operations do not fail while they start. */
   async start(): Promise<void> {
-    const deadline = this.#host.now() + CONTACT_TIMEOUT;
+    const { host } = this.#store;
+    const deadline = host.now() + CONTACT_TIMEOUT;
     const isAwaited = (id: NodeId): boolean => this.#isInView(id) && !this.#inContact.has(id);
-    while (this.#members().some(isAwaited) && this.#host.now() < deadline) await this.#host.sleep(POLL_DELAY);
+    while (activeIds(this.#store.ring).some(isAwaited) && host.now() < deadline) await host.sleep(POLL_DELAY);
     this.#isStarted = true;
     this.report();
   }
@@ -55,7 +50,8 @@ export class ProcessDetector {
   drop(): void {}
 
   report(): void {
-    if (this.#isStarted) this.#report(this.#members().filter((id) => !this.#isInView(id) || !this.#inContact.has(id)));
+    if (this.#isStarted)
+      this.#report(activeIds(this.#store.ring).filter((id) => !this.#isInView(id) || !this.#inContact.has(id)));
   }
 
   async close(): Promise<void> {

@@ -2,19 +2,19 @@
  * The Raft group of a store across processes. Some of its processes are voters, and the others are
  * clients. Each process keeps its own member in the ring, and removes members that have left `system.cluster`.
  */
-import type { Cluster, System } from '@troupe/actors';
+import type { Cluster } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { start } from '@troupe/raft/service';
-import { type ClientHost, clientHost, findMembers, type RequestOptions } from '@troupe/service-kit';
+import { findMembers, type RequestOptions } from '@troupe/service-kit';
 import { askPresences, restoreOf } from '@troupe/service-kit/internal';
-import { activeMembers, findMember, type Ring, type RingCommand } from '../index.ts';
-import { type ControlHandle, controlName, DhtControl } from './actors.ts';
-import { commit, explainRejectedLog, type Reconciled, ringOf, VOTERS_MAX } from './control-group.ts';
+import { activeIds } from '../core/ring/ring.ts';
+import { activeMembers, findMember, type Ring } from '../index.ts';
+import { type ControlHandle, controlName } from './actors.ts';
+import { type Reconciled, ringOf, StoreGroup, VOTERS_MAX } from './control-group.ts';
+import type { StoreContext } from './controller.ts';
 import { dhtError } from './errors.ts';
-import type { ProcessSettings, StoreSettings } from './options.ts';
+import type { ProcessSettings } from './options.ts';
 import { ProcessVoters } from './process-voters.ts';
 import { Recovery } from './recovery.ts';
-import type { StoreDirectory } from './store-directory.ts';
 
 /** A start waits this long for a majority of the voters, which may be restarting too. */
 const STARTING = { timeout: 60_000 } as const;
@@ -22,28 +22,20 @@ const STARTING = { timeout: 60_000 } as const;
 /** Asks a member whether it has its data. */
 type HasData = (id: string) => Promise<boolean>;
 
-export class ProcessGroup {
+export class ProcessGroup extends StoreGroup {
   /** Whether the store has run before this start. A member without records has then lost them. */
   hasRun = false;
   /** Undefined until the group has started. */
   voters: ProcessVoters | undefined;
-  readonly #system: System;
-  readonly #host: ClientHost;
-  readonly #settings: StoreSettings;
   readonly #own: ProcessSettings;
-  readonly #directory: StoreDirectory | undefined;
   /** For each member that is not in the cluster's view, when this process noticed it. */
   readonly #absentSince = new Map<string, number>();
-  #raft: ControlHandle | undefined;
   /** Whether the ring has listed this process's member before. */
   #wasMember = false;
 
-  constructor(system: System, settings: StoreSettings, own: ProcessSettings, directory: StoreDirectory | undefined) {
-    this.#system = system;
-    this.#host = clientHost(system);
-    this.#settings = settings;
+  constructor(store: StoreContext, own: ProcessSettings) {
+    super(store);
     this.#own = own;
-    this.#directory = directory;
   }
 
   /**
@@ -53,36 +45,36 @@ export class ProcessGroup {
    * @param onVotersChanged called when the group has a new configuration
    */
   async start(onVotersChanged: () => void): Promise<Ring | undefined> {
-    const { name, firstRing, acceptDataLoss } = this.#settings;
+    const { host, settings, files: directory } = this.store;
+    const { name, firstRing, acceptDataLoss } = settings;
     const { self } = this.#own;
-    const directory = this.#directory;
     const voters: string[] = firstRing.members.map(({ id }) => id).slice(0, VOTERS_MAX);
     const hasMember = directory?.isNew === false && (await directory.hasMember(self));
     this.hasRun = directory?.isNew === false;
     this.#wasMember = directory?.isNew === false || findMember(firstRing.members, self) !== undefined;
-    if (directory !== undefined) await new Recovery(this.#host, name, directory).inCluster(this.#own, firstRing);
+    if (directory !== undefined) await new Recovery(host, name, directory).inCluster(this.#own, firstRing);
     try {
-      this.#raft = await this.#open(voters, directory?.isNew !== false || (acceptDataLoss && !hasMember));
+      this.raft = await this.#open(voters, directory?.isNew !== false || (acceptDataLoss && !hasMember));
     } catch (error) {
       const isLost =
         isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') || isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING');
       if (!isLost) throw error;
       await this.#mustShareRestore();
       // The founders may all have left.
-      const running = await findMembers(this.#host, { protocol: 'raft', group: controlName(name) });
+      const running = await findMembers(host, { protocol: 'raft', group: controlName(name) });
       const others = [...new Set([...voters, ...running.keys()])].filter((id) => id !== self);
       if (others.length === 0) throw error;
       this.hasRun = true;
       // If this start is killed, the next one must also know that the store has run.
       await directory?.created();
-      this.#raft = await this.#open(others, false);
+      this.raft = await this.#open(others, false);
     }
-    this.voters = new ProcessVoters(this.#host, this.#settings, directory, this.#raft);
-    this.#raft.watch(({ indication }) => indication.kind === 'configuration-changed' && onVotersChanged());
+    this.voters = new ProcessVoters(this.store, this.raft);
+    this.raft.watch(({ indication }) => indication.kind === 'configuration-changed' && onVotersChanged());
     if (hasMember) return undefined;
-    const id = directory?.id ?? `${this.#host.wall()} ${this.#host.randomId()}`;
+    const id = directory?.id ?? `${host.wall()} ${host.randomId()}`;
     const create = { kind: 'create', ring: firstRing, start: { member: self, id } } as const;
-    const result = await this.#raft.propose(create, STARTING).catch(explainNoMajority);
+    const result = await this.raft.propose(create, STARTING).catch(explainNoMajority);
     const ring = ringOf(result);
     // A voter's own log shows whether it has run. The group remembers that for the other founders.
     this.hasRun ||= !voters.includes(self) && !('isFirstStart' in result);
@@ -92,11 +84,7 @@ export class ProcessGroup {
 
   /** Reads the committed ring. */
   async ring(options: RequestOptions = {}): Promise<Ring> {
-    return ringOf(await (this.#raft as ControlHandle).read({ kind: 'ring' }, options));
-  }
-
-  submit(command: RingCommand): Promise<Ring> {
-    return commit(this.#raft, command);
+    return ringOf(await (this.raft as ControlHandle).read({ kind: 'ring' }, options));
   }
 
   /**
@@ -105,13 +93,13 @@ export class ProcessGroup {
    */
   async reconcile(isServing: () => boolean, hasData: HasData, onRing: (ring: Ring) => void): Promise<Reconciled> {
     const { self } = this.#own;
-    const { name: store, firstRing } = this.#settings;
+    const { name: store, firstRing } = this.store.settings;
     let ring = await this.ring();
     // This retires a member whose leave has just finished, which must not be mistaken for a removed one.
     onRing(ring);
     if (isServing() && findMember(activeMembers(ring), self) === undefined) {
       if (this.#wasMember)
-        this.#host.log.warn(
+        this.store.host.log.warn(
           { store, member: self },
           'this process is not in the ring, as after a removal: it joins again without its former keys',
         );
@@ -130,16 +118,12 @@ export class ProcessGroup {
     return { ring, isHealthy: hasVoters && this.#absentSince.size === 0 && ring.next === null };
   }
 
-  async close(): Promise<void> {
-    await this.#raft?.close();
-  }
-
   /** A process that is restoring may be refilled only by a store that was restored from the same backup. */
   async #mustShareRestore(): Promise<void> {
-    const { name } = this.#settings;
-    const id = this.#directory?.restoreId;
+    const { name } = this.store.settings;
+    const id = this.store.files?.restoreId;
     if (id === undefined) return;
-    const others = (await askPresences(this.#host)).filter(
+    const others = (await askPresences(this.store.host)).filter(
       ({ protocol, group, self }) =>
         self !== this.#own.self && group === (protocol === 'dht' ? name : controlName(name)),
     );
@@ -149,13 +133,7 @@ export class ProcessGroup {
   }
 
   #open(processes: readonly string[], create: boolean): Promise<ControlHandle> {
-    return start(this.#system, {
-      machine: DhtControl,
-      name: controlName(this.#settings.name),
-      processes,
-      node: this.#own.node,
-      storage: this.#directory?.raftStorage(create) ?? 'memory',
-    }).catch(explainRejectedLog);
+    return this.open(controlName(this.store.settings.name), { processes, node: this.#own.node }, create);
   }
 
   /**
@@ -163,9 +141,9 @@ export class ProcessGroup {
    * acknowledged write has a replica elsewhere, and enough members remain to hold `n` replicas.
    */
   async #overdue(ring: Ring, hasData: HasData): Promise<string | undefined> {
-    const { view } = this.#system.cluster as Cluster;
-    const now = this.#host.now();
-    const active: string[] = activeMembers(ring).map(({ id }) => id);
+    const { view } = this.store.system.cluster as Cluster;
+    const now = this.store.host.now();
+    const active: string[] = activeIds(ring);
     const absent = view.number === 0 ? [] : active.filter((id) => !view.members.some(({ process }) => process === id));
     for (const id of this.#absentSince.keys()) if (!absent.includes(id)) this.#absentSince.delete(id);
     for (const id of absent) this.#absentSince.set(id, this.#absentSince.get(id) ?? now);
@@ -175,7 +153,7 @@ export class ProcessGroup {
     // A process is back in the view before its member has started, and that member may have lost its data.
     const answers = await Promise.all(present.map(hasData));
     const atRisk = new Set([...absent, ...ring.lost, ...present.filter((_, at) => !answers[at])]);
-    return atRisk.size < this.#settings.core.w ? overdue : undefined;
+    return atRisk.size < this.store.settings.core.w ? overdue : undefined;
   }
 }
 

@@ -3,12 +3,11 @@
  * five. Further members only fill vacancies, so a process that comes and goes never weakens the majority.
  */
 import type { NodeId } from '@troupe/protocol';
-import { CHANGE_TIMEOUT, type ClientHost, findMembers } from '@troupe/service-kit';
+import { CHANGE_TIMEOUT, findMembers } from '@troupe/service-kit';
 import { activeMembers, findMember, type Ring } from '../index.ts';
 import { type ControlHandle, groupName } from './actors.ts';
 import { VOTERS_MAX } from './control-group.ts';
-import type { StoreSettings } from './options.ts';
-import type { StoreDirectory } from './store-directory.ts';
+import type { StoreContext } from './controller.ts';
 
 const ADDING = { timeout: CHANGE_TIMEOUT } as const;
 const REMOVING = { timeout: 10_000 } as const;
@@ -18,18 +17,14 @@ export class ProcessVoters {
   isJoining = false;
   /** The number of voters that the group lacked when it was last reconciled. */
   vacancies = 0;
-  readonly #host: ClientHost;
-  readonly #settings: StoreSettings;
-  readonly #directory: StoreDirectory | undefined;
+  readonly #store: StoreContext;
   readonly #raft: ControlHandle;
   readonly #self: NodeId;
 
-  constructor(host: ClientHost, settings: StoreSettings, directory: StoreDirectory | undefined, raft: ControlHandle) {
-    this.#host = host;
-    this.#settings = settings;
-    this.#directory = directory;
+  constructor(store: StoreContext, raft: ControlHandle) {
+    this.#store = store;
     this.#raft = raft;
-    this.#self = host.process as NodeId;
+    this.#self = store.host.process as NodeId;
   }
 
   /**
@@ -50,13 +45,13 @@ export class ProcessVoters {
     }
     const members = (ring.next ?? ring.members).map(({ id }) => id);
     const others = members.filter((id) => roles.get(id) !== 'voter');
-    const wanted = Math.min(VOTERS_MAX, this.#settings.firstRing.members.length, members.length);
+    const wanted = Math.min(VOTERS_MAX, this.#store.settings.firstRing.members.length, members.length);
     this.vacancies = Math.max(0, wanted - (members.length - others.length));
-    const running = await findMembers(this.#host, groupName(this.#settings.name));
+    const running = await findMembers(this.#store.host, groupName(this.#store.settings.name));
     const successors = this.#ranked(others.filter((id) => running.has(id))).slice(0, this.vacancies);
     this.isJoining = successors.includes(self);
     const departed = [...roles.keys()].filter((id) => findMember(activeMembers(ring), id) === undefined);
-    const voting = await findMembers(this.#host, { protocol: 'raft', group: group.name });
+    const voting = await findMembers(this.#store.host, { protocol: 'raft', group: group.name });
     // A voter that still runs helps the majority until its successor votes.
     for (const id of departed) if (successors.length === 0 || !voting.has(id as NodeId)) await this.#remove(id);
     if (this.isJoining) {
@@ -79,18 +74,18 @@ export class ProcessVoters {
    * rank then gives up its vote. A restart with a shorter list does not shrink the group below its founding size.
    */
   #isSurplus(voters: readonly NodeId[]): boolean {
-    const listed = Math.max(this.#settings.firstRing.members.length, this.#directory?.founders?.length ?? 0);
+    const listed = Math.max(this.#store.settings.firstRing.members.length, this.#store.files?.founders?.length ?? 0);
     return this.#ranked(voters).slice(Math.min(VOTERS_MAX, listed)).at(-1) === this.#self;
   }
 
   /** Listed processes come first. */
   #ranked(ids: readonly NodeId[]): NodeId[] {
-    const listed = ids.filter((id) => findMember(this.#settings.firstRing.members, id) !== undefined);
+    const listed = ids.filter((id) => findMember(this.#store.settings.firstRing.members, id) !== undefined);
     return [...new Set([...listed, ...ids])];
   }
 
   async #remove(id: string): Promise<void> {
     await this.#raft.memberGroup.remove(id, REMOVING);
-    if (id === this.#self) await this.#directory?.deleteVoter(id);
+    if (id === this.#self) await this.#store.files?.deleteVoter(id);
   }
 }

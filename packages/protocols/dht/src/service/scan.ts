@@ -4,7 +4,8 @@ import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { type MergedPage, mergePages } from '../core/member/scan.ts';
 import type { Cursor } from '../core/messages/messages.ts';
-import { activeMembers, type ListReply } from '../index.ts';
+import { activeIds } from '../core/ring/ring.ts';
+import type { ListReply } from '../index.ts';
 import type { Connection } from './connection.ts';
 import { dhtError } from './errors.ts';
 import { askAll } from './inspect.ts';
@@ -79,11 +80,7 @@ async function readPage(
     const page = mergePages(layout, pages, keysMax);
     if (page !== undefined) return page;
   }
-  throw unavailable(
-    `the members kept changing (${activeMembers(client.ring)
-      .map(({ id }) => id)
-      .join(', ')})`,
-  );
+  throw unavailable(`the members kept changing (${activeIds(client.ring).join(', ')})`);
 }
 
 /** A write that W members acknowledged is found unless W members fail to answer. */

@@ -1,23 +1,23 @@
 /** A store whose members and voters all run on the nodes of one system. */
-import { clientHost, mustBePlaceable } from '@troupe/service-kit';
-import { activeMembers } from '../index.ts';
+import { mustBePlaceable } from '@troupe/service-kit';
+import { activeIds } from '../core/ring/ring.ts';
 import { ControlGroup, type Reconciled, VOTERS_MAX } from './control-group.ts';
-import type { Deployment, DeploymentOwner } from './deployment.ts';
+import type { Controller } from './controller.ts';
+import type { Deployment } from './deployment.ts';
 import { listMismatch } from './member-list.ts';
 
 export class ThreadDeployment implements Deployment {
   readonly isOnThreads = true;
   readonly group: ControlGroup;
-  readonly #owner: DeploymentOwner;
+  readonly #owner: Controller;
 
-  constructor(owner: DeploymentOwner) {
+  constructor(owner: Controller) {
     this.#owner = owner;
-    this.group = new ControlGroup(owner.system, owner.settings.name, owner.files);
+    this.group = new ControlGroup(owner);
   }
 
   async start(): Promise<void> {
-    const { system, settings, files, nodes, phases, members } = this.#owner;
-    const { log } = clientHost(system);
+    const { host, settings, files, nodes, phases, members } = this.#owner;
     const stored = files?.isNew === false ? files : undefined;
     const joins = new Map(await stored?.joins.all());
     for (const [id, node] of joins) {
@@ -26,14 +26,14 @@ export class ThreadDeployment implements Deployment {
     }
     const ring = await (stored === undefined
       ? this.group.start(this.#placed([...nodes.keys()].slice(0, VOTERS_MAX)), settings.firstRing)
-      : this.group.reopen(stored, settings, (ids) => this.#placed(ids)));
+      : this.group.reopen(stored, (ids) => this.#placed(ids)));
     this.#owner.startFrom(ring);
     const mismatch = stored && listMismatch(settings, ring, stored.founders, [...joins.keys()]);
-    if (mismatch !== undefined) log.warn({ store: settings.name }, mismatch);
-    const ids: string[] = activeMembers(ring).map(({ id }) => id);
+    if (mismatch !== undefined) host.log.warn({ store: settings.name }, mismatch);
+    const ids: string[] = activeIds(ring);
     const ignored = [...nodes.keys()].filter((id) => !ids.includes(id));
     if (mismatch === undefined && ignored.length > 0 && stored?.founders === undefined) {
-      log.warn({ store: settings.name, ignored }, 'the stored ring lacks these members: call join()');
+      host.log.warn({ store: settings.name, ignored }, 'the stored ring lacks these members: call join()');
     }
     await stored?.finishLeaves(ids);
     await members.records.check(ids);
@@ -45,11 +45,11 @@ export class ThreadDeployment implements Deployment {
   }
 
   reconcile(): Promise<Reconciled> {
-    return this.group.reconcile(() => this.#owner.ring, this.#nodeOf);
+    return this.group.reconcile(this.#nodeOf);
   }
 
   checkJoin(id: string, node: string): void {
-    mustBePlaceable(clientHost(this.#owner.system), id, node);
+    mustBePlaceable(this.#owner.host, id, node);
   }
 
   async prepareLeave(id: string): Promise<void> {

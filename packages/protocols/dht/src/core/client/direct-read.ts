@@ -2,16 +2,14 @@
 import type { NodeId } from '@troupe/protocol';
 import { isValue, type Result } from '../data/operations.ts';
 import type { Call } from '../messages/call.ts';
+import type { FetchRequest } from '../messages/direct-requests.ts';
 import type { Round } from './direct-path.ts';
 import type { Replies } from './gatherer.ts';
 
-interface Fetch {
-  readonly kind: 'fetch';
-  readonly epoch: number;
+interface Fetch extends FetchRequest {
   readonly keys: string[];
   readonly compared: string[];
   durable: boolean;
-  readonly large: boolean;
 }
 
 interface Read {

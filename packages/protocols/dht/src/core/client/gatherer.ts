@@ -6,16 +6,12 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import type { DirectReply, DirectRequest } from '../messages/direct-requests.ts';
-import type { DirectOutcome } from './direct-path.ts';
+import type { DhtClientHost } from './client.ts';
+import type { DirectHost } from './direct-path.ts';
 
-export interface Timers {
-  now(): number;
-  after(ticks: number, action: () => void): void;
-}
+export type Timers = Pick<DhtClientHost, 'now' | 'after'>;
 
 export type Replies = ReadonlyMap<NodeId, DirectReply>;
-
-type Send = (member: NodeId, request: DirectRequest, done: (outcome: DirectOutcome) => void) => void;
 
 interface Gathering {
   deadline: number;
@@ -32,12 +28,12 @@ export class Gatherer {
   readonly overdue: NodeId[] = [];
   readonly #timers: Timers;
   readonly #retryTicks: number;
-  readonly #send: Send;
+  readonly #send: DirectHost['send'];
   /** One timer serves them all. */
   readonly #active: Gathering[] = [];
   #hasTimer = false;
 
-  constructor(timers: Timers, retryTicks: number, send: Send) {
+  constructor(timers: Timers, retryTicks: number, send: DirectHost['send']) {
     this.#timers = timers;
     this.#retryTicks = retryTicks;
     this.#send = send;

@@ -13,7 +13,7 @@ import {
 import { errorOf, type Failure, failure, invalid } from '../errors.ts';
 import { isFields, isString } from '../guards.ts';
 import {
-  activeMembers,
+  activeIds,
   changeRing,
   checkSameLayout,
   isRing,
@@ -153,7 +153,7 @@ function recover(state: ControlState, known: Ring): ControlResult {
 /** Returns the ring, which is settled if this member was the last to become ready. */
 function markReady(state: ControlState, ring: Ring, id: string, epoch: number): Ring {
   if (ring.next === null || epoch !== ring.epoch) return ring;
-  const active = activeMembers(ring).map((member): string => member.id);
+  const active = activeIds(ring);
   state.ready = active.filter((member) => member === id || state.ready.includes(member));
   if (state.ready.length < active.length) return ring;
   state.ready = [];

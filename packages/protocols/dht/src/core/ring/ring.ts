@@ -116,6 +116,10 @@ export function activeMembers({ members, next, lost }: Ring): readonly RingMembe
   return [...next, ...leaving].sort(byId);
 }
 
+export function activeIds(ring: Ring): NodeId[] {
+  return activeMembers(ring).map(({ id }) => id);
+}
+
 /** Returns the member with this id, if the list has one. */
 export function findMember(members: readonly RingMember[], id: string): RingMember | undefined {
   return members.find((member) => member.id === id);
