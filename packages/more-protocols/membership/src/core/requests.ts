@@ -8,7 +8,7 @@ import { type Out, ownRecord, type SwimReply, type SwimRequest, type SwimState }
 /** A leaving member repeats its announcement for this many probe intervals before it gives up. */
 const LEAVE_ROUNDS = 5;
 
-const DONE: SwimReply = { kind: 'done' };
+export const DONE: SwimReply = { kind: 'done' };
 const INVALID: SwimReply = { kind: 'rejected', reason: 'invalid request' };
 
 export function onRequest(state: SwimState, id: RequestId | null, request: SwimRequest, out: Out): void {
@@ -45,7 +45,7 @@ export function finishLeaving(state: SwimState, out: Out): void {
   state.leaving = null;
 }
 
-function viewReply({ version, view }: SwimState, after: number | undefined): SwimReply {
+export function viewReply({ version, view }: Pick<SwimState, 'version' | 'view'>, after?: number): SwimReply {
   return after === version ? { kind: 'unchanged' } : { kind: 'view', version, view };
 }
 

@@ -320,7 +320,7 @@ export class Membership extends ServiceHandle<ReadonlyMap<string, View | Error>>
 
   private limited<T>(what: string, options: WaitOptions, work: (call: Call) => Promise<T>): Promise<T> {
     this.checkOpen();
-    return limitedWait(this.host, { what, cluster: this.name, view: () => this.view }, options, work);
+    return limitedWait(this.host, this, what, options, work);
   }
 
   /** Resolves with the first view that satisfies the predicate. */

@@ -1,6 +1,7 @@
 /** Applies `timeout` and `signal` to a call of a membership handle. */
 import { type GiveUpReason, type RequestOptions, type Scheduler, withinLimits } from '@troupe/service-kit';
-import { membershipError, type View } from '../index.ts';
+import { membershipError } from '../index.ts';
+import type { Membership } from './handle.ts';
 
 /** A call in progress. */
 export interface Call {
@@ -12,20 +13,14 @@ export interface Call {
   mayHaveEffect: boolean;
 }
 
-/** What the error messages of a call report. */
-interface Subject {
-  readonly what: string;
-  readonly cluster: string;
-  readonly view: () => View;
-}
-
 /** @units milliseconds */
 export const TIMEOUT_DEFAULT = 30_000;
 
 /** @throws (rejects) TROUPE_MEMBERSHIP_TIMEOUT, TROUPE_MEMBERSHIP_CANCELLED, and the errors of `work` */
 export async function limitedWait<T>(
   scheduler: Scheduler,
-  { what, cluster, view }: Subject,
+  handle: Pick<Membership, 'name' | 'view'>,
+  what: string,
   { timeout = TIMEOUT_DEFAULT, signal }: RequestOptions,
   work: (call: Call) => Promise<T>,
 ): Promise<T> {
@@ -36,14 +31,14 @@ export async function limitedWait<T>(
   const abandon = (code: Parameters<typeof membershipError>[0], why: string, data = {}): Error => {
     call.isAbandoned = true;
     const effect = call.mayHaveEffect ? ' It may still take effect.' : '';
-    const message = `Stopped waiting for ${what}() of cluster '${cluster}' because ${why}.${effect}`;
+    const message = `Stopped waiting for ${what}() of cluster '${handle.name}' because ${why}.${effect}`;
     const error = membershipError(code, message, data, call.mayHaveEffect ? 'outcome-unknown' : undefined);
     reject(error);
     return error;
   };
   const giveUp = (reason: GiveUpReason): Error => {
     if (reason === 'cancelled') return abandon('TROUPE_MEMBERSHIP_CANCELLED', 'the signal aborted');
-    const members = Object.fromEntries(view().members.map(({ id, status }) => [id, status]));
+    const members = Object.fromEntries(handle.view.members.map(({ id, status }) => [id, status]));
     const inactive = Object.entries(members).filter(([, status]) => status !== 'active');
     const listed = inactive.slice(0, 10).map(([id, status]) => `${id} (${status})`);
     const why = `${timeout} ms have passed. Members that are not active: ${listed.join(', ') || 'none'}`;

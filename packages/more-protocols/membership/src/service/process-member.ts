@@ -5,6 +5,7 @@
 import { type ClusterView, type Context, defineActor, type Ref, type RefOf } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, clientHost } from '@troupe/service-kit';
+import { DONE, viewReply } from '../core/requests.ts';
 import {
   EMPTY_VIEW,
   eventsBetween,
@@ -31,10 +32,12 @@ export interface ProcessStart {
   readonly subscriber: Subscriber | undefined;
 }
 
+/** A member's answer to a process that starts or attaches. */
+export type ProcessSettings = Pick<ProcessStart, 'settings' | 'founders'> & { readonly view: View };
+
 /** Every change is sent immediately. This interval repairs a change that was lost. @units milliseconds */
 const EXCHANGE_INTERVAL = 2_000;
 const ASK = { timeout: 2_000 } as const;
-const DONE: SwimReply = { kind: 'done' };
 
 const observers = new WeakMap<ProcessStart, ProcessObserver>();
 
@@ -52,11 +55,7 @@ export const ProcessMember = defineActor(import.meta, 'ProcessMember', {
   },
   on: {
     request: (state, request: SwimRequest, ctx): SwimReply => observerOf(state, ctx).request(request),
-    settings: (
-      state,
-      _none: undefined,
-      ctx,
-    ): Pick<ProcessStart, 'settings' | 'founders'> & { readonly view: View } => ({
+    settings: (state, _none: undefined, ctx): ProcessSettings => ({
       settings: state.settings,
       founders: state.founders,
       view: observerOf(state, ctx).view,
@@ -100,9 +99,7 @@ class ProcessObserver {
   request(request: SwimRequest): SwimReply {
     switch (request.kind) {
       case 'view':
-        return request.after === this.#version
-          ? { kind: 'unchanged' }
-          : { kind: 'view', version: this.#version, view: this.view };
+        return viewReply({ version: this.#version, view: this.view }, request.after);
       case 'update': {
         const own = this.table.own.member;
         const { role = own.role, metadata = own.metadata } = request;

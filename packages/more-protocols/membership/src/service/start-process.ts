@@ -3,7 +3,7 @@ import { memberName, optionInvalid, type Ref, System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type ClientHost, createError, type Lifetime, spawnReachable } from '@troupe/service-kit';
 import { RESTART_BACKOFF } from '@troupe/service-kit/internal';
-import { membershipError, type View } from '../index.ts';
+import { membershipError } from '../index.ts';
 import { Membership, type WaitOptions } from './handle.ts';
 import {
   type FindMember,
@@ -16,7 +16,7 @@ import {
   unknownMember,
   unlessDuplicate,
 } from './member.ts';
-import { ProcessMember, type ProcessMemberRef, type ProcessStart } from './process-member.ts';
+import { ProcessMember, type ProcessMemberRef, type ProcessSettings, type ProcessStart } from './process-member.ts';
 
 const ASK = { timeout: 2_000 } as const;
 
@@ -67,10 +67,7 @@ export async function attachToProcesses(
   return new Membership(lifetime, { settings, observers, owned: [], subscriber: undefined, find, isClustered: true });
 }
 
-function settingsAmong(
-  host: ClientHost,
-  refs: readonly Ref<unknown>[],
-): Promise<Pick<ProcessStart, 'settings' | 'founders'> & { readonly view: View }> {
+function settingsAmong(host: ClientHost, refs: readonly Ref<unknown>[]): Promise<ProcessSettings> {
   return Promise.any(
     refs.map(async (ref) => await host.detached(() => (ref as ProcessMemberRef).ask.settings(undefined, ASK))),
   );

@@ -4,16 +4,9 @@
  */
 
 import type { ClientHost } from '@troupe/service-kit';
-import {
-  EMPTY_VIEW,
-  eventsBetween,
-  type Member,
-  type MembershipEvent,
-  nextView,
-  type SwimSettings,
-  type View,
-} from '../index.ts';
-import type { FindMember, MemberRef } from './member.ts';
+import { EMPTY_VIEW, eventsBetween, type Member, type MembershipEvent, nextView, type View } from '../index.ts';
+import type { HandleSetup } from './handle.ts';
+import type { MemberRef } from './member.ts';
 
 const POLLS_PER_INTERVAL = 5;
 /** The poller gives up on a member that does not answer within this many probe intervals. */
@@ -37,9 +30,7 @@ export class ViewPoller {
   /** The member that is being polled. */
   observer: string;
   private readonly host: ClientHost;
-  private readonly settings: SwimSettings;
-  private readonly observers: Observers;
-  private readonly find: FindMember;
+  private readonly setup: HandleSetup;
   private readonly onChange: (events: readonly MembershipEvent[]) => void;
   /** The members that have failed since the last answer. */
   private readonly tried = new Set<string>();
@@ -49,21 +40,11 @@ export class ViewPoller {
   private isStale = false;
   private endPause: (() => void) | undefined;
 
-  constructor(
-    host: ClientHost,
-    {
-      settings,
-      observers,
-      find,
-    }: { readonly settings: SwimSettings; readonly observers: Observers; readonly find: FindMember },
-    onChange: ViewPoller['onChange'],
-  ) {
+  constructor(host: ClientHost, setup: HandleSetup, onChange: ViewPoller['onChange']) {
     this.host = host;
-    this.settings = settings;
-    this.observers = observers;
-    this.find = find;
+    this.setup = setup;
     this.onChange = onChange;
-    this.observer = observers.ids[0] as string;
+    this.observer = setup.observers.ids[0] as string;
     host.soon(() => void this.run());
   }
 
@@ -83,13 +64,13 @@ export class ViewPoller {
   private async run(): Promise<void> {
     while (!this.isStopped) {
       try {
-        await this.poll(await this.find(this.observer));
+        await this.poll(await this.setup.find(this.observer));
       } catch (error) {
         if (!this.isStopped) this.host.log.debug({ err: error, member: this.observer }, 'a membership poll failed');
       }
       if (this.selectNextObserver()) continue;
       this.publish(this.view.members, false);
-      await this.pause(this.settings.probeInterval);
+      await this.pause(this.setup.settings.probeInterval);
     }
   }
 
@@ -107,7 +88,7 @@ export class ViewPoller {
 
   /** Returns when the member has left. */
   private async poll(ref: MemberRef): Promise<void> {
-    const { probeInterval, stableMultiplier = 1 } = this.settings;
+    const { probeInterval, stableMultiplier = 1 } = this.setup.settings;
     const timeout = TIMEOUT_INTERVALS * probeInterval;
     const interval = probeInterval / POLLS_PER_INTERVAL;
     const rest = Math.max(NOTIFIED_INTERVALS, NOTIFIED_PROBES * stableMultiplier) * probeInterval;
@@ -119,7 +100,7 @@ export class ViewPoller {
       const { members, serving } = reply.view;
       const hasLeft = members.some(({ id, status }) => id === this.observer && status === 'left');
       // The cluster keeps serving when the observer leaves it.
-      this.publish(members, hasLeft && !this.observers.isPinned ? this.view.serving : serving);
+      this.publish(members, hasLeft && !this.setup.observers.isPinned ? this.view.serving : serving);
       if (hasLeft) return;
       this.tried.clear();
     }
@@ -127,7 +108,7 @@ export class ViewPoller {
 
   /** Returns false if every member has been tried. The next round then begins with the preferred member. */
   private selectNextObserver(): boolean {
-    const { ids, isPinned } = this.observers;
+    const { ids, isPinned } = this.setup.observers;
     if (isPinned) return false;
     this.tried.add(this.observer);
     const { members } = this.view;
