@@ -2,8 +2,7 @@
  * The initiator starts a snapshot, collects the parts and announces when the snapshot has completed or been aborted.
  */
 import { compareIds, type NodeId, type RequestId } from '@troupe/protocol';
-import type { LocalSnapshot } from './global-snapshot.ts';
-import { SNAPSHOT_VERSION } from './global-snapshot.ts';
+import { type LocalSnapshot, SNAPSHOT_VERSION } from './global-snapshot.ts';
 import type { AbortReason } from './messages.ts';
 import { giveUp, record } from './recording.ts';
 import { ENDED_MAX, OWN, SNAPSHOTS_MAX, type SnapshotState, type Step, type Taking } from './state.ts';
@@ -89,9 +88,5 @@ function reject(
 function remember({ ended }: SnapshotState, id: string): void {
   ended.delete(id);
   ended.add(id);
-  if (ended.size <= ENDED_MAX) return;
-  for (const oldest of ended) {
-    ended.delete(oldest);
-    return;
-  }
+  if (ended.size > ENDED_MAX) ended.delete(ended.values().next().value as string);
 }

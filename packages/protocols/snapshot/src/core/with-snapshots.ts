@@ -13,7 +13,6 @@ import {
   type Name,
   type NodeId,
   PartPort,
-  type RequestId,
   type ScopedName,
   type Ticks,
 } from '@troupe/protocol';
@@ -24,7 +23,6 @@ import { partOf, resume } from './restore.ts';
 import { RULES, type SnapshotRules } from './rules.ts';
 import {
   CORE,
-  type HeldSend,
   OWN,
   SNAPSHOT_DEFAULTS,
   type SnapshotOptions,
@@ -61,9 +59,7 @@ export function withSnapshots<S extends CoreShape>(
   return new SnapshotCore(core as unknown as Core<AnyShape>, rules) as unknown as Core<WithSnapshots<S>>;
 }
 
-type Record =
-  | { readonly kind: 'record'; readonly record: unknown }
-  | { readonly kind: 'restored'; readonly durable: unknown };
+type Record = WithSnapshots<CoreShape>['Record'];
 interface Durable {
   core: unknown;
 }
@@ -168,7 +164,7 @@ class SnapshotCore implements Core<AnyShape> {
     if (!state.hasBase) this.#writeBase(step);
     // After a restart, do not restore again. An earlier incarnation has already resent the in-flight messages.
     if (restored === null || event.restarted) this.#stepCore(step, event);
-    else resume(state, restored, this.#begin(step));
+    else resume(state, restored, this.#port.begin(step));
   }
 
   /** Persists the restored durable state. It must be the first record, because later records build on it. */
@@ -240,7 +236,7 @@ class SnapshotCore implements Core<AnyShape> {
     if (scope === OWN) {
       if (event.kind === 'persist-failed') return this.#writeBase(step);
       state.hasBase = true;
-      const port = this.#begin(step);
+      const port = this.#port.begin(step);
       for (const { token, record } of state.persists) port.write(token, record);
       return;
     }
@@ -252,7 +248,7 @@ class SnapshotCore implements Core<AnyShape> {
     const isStillInFlight = state.persists.some(({ token }) => labelOf(token) === label);
     if (!isDurable && !isStillInFlight) state.failed.add(label);
     if (!isStillInFlight) {
-      const port = this.#begin(step);
+      const port = this.#port.begin(step);
       const waited = state.held.filter(({ after }) => labelOf(after) === label);
       state.held = state.held.filter(({ after }) => labelOf(after) !== label);
       for (const { to, message } of waited) {
@@ -264,11 +260,7 @@ class SnapshotCore implements Core<AnyShape> {
   }
 
   #stepCore(step: Step, event: Event<AnyShape>): void {
-    assertSynchronous(this.#core.step(step.state.core, event, this.#begin(step)), this.#core.name);
-  }
-
-  #begin(step: Step): RecordingPort {
-    return this.#port.begin(step);
+    assertSynchronous(this.#core.step(step.state.core, event, this.#port.begin(step)), this.#core.name);
   }
 }
 
@@ -278,7 +270,7 @@ function initiatorOf(id: string, nodes: readonly NodeId[]): NodeId | undefined {
 }
 
 /** Forwards the core's effects and tracks the pending ones, so that a snapshot can include them. */
-export class RecordingPort extends PartPort {
+class RecordingPort extends PartPort {
   #step: Step | undefined;
 
   begin(step: Step): this {
@@ -290,10 +282,8 @@ export class RecordingPort extends PartPort {
     const { state, out } = this.#now;
     if (after === undefined) return this.transmit(to, message);
     const label = labelOf(after);
-    if (state.persists.some(({ token }) => labelOf(token) === label)) {
-      const held: HeldSend = { to, message, after };
-      state.held.push(held);
-    } else if (state.failed.has(label)) out.ignore('a send whose persist failed');
+    if (state.persists.some(({ token }) => labelOf(token) === label)) state.held.push({ to, message, after });
+    else if (state.failed.has(label)) out.ignore('a send whose persist failed');
     else this.transmit(to, message);
   }
 
@@ -329,10 +319,6 @@ export class RecordingPort extends PartPort {
 
   write(token: Name, record: unknown): void {
     super.persist(token, record);
-  }
-
-  override reply(id: RequestId | null, reply: unknown): void {
-    this.#now.out.reply(id, reply);
   }
 
   protected override get out(): Effects<AnyShape> {
