@@ -1,7 +1,7 @@
 /** The matrix clock. */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import { type Clock, isNodeId, MALFORMED, nextCount, type Order } from './clock.ts';
-import { clockFull, FULL, isVector, mergeInto, outgrows, type Vector } from './vector-clock.ts';
+import { clockFull, FULL, isVector, mergeInto, NOTHING, outgrows, type Vector } from './vector-clock.ts';
 
 /** The state of a `matrixClock` on one node. */
 export interface MatrixState {
@@ -20,8 +20,6 @@ export interface MatrixStamp {
 
 /** The maximum number of rows in a matrix, and of entries in each row. */
 export const MATRIX_ROWS_MAX = 256;
-
-const NOTHING: Vector = new Map();
 
 /**
  * A matrix clock. Each node keeps its own vector clock and the latest known vector of every other node. `stableCut`

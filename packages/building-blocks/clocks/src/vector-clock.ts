@@ -16,7 +16,7 @@ export interface VectorState {
 /** The maximum number of nodes in a vector. */
 export const VECTOR_ENTRIES_MAX = 4_096;
 
-const NOTHING: Vector = new Map();
+export const NOTHING: Vector = new Map();
 
 /**
  * A vector clock. Event e happened before event f if and only if V(e) < V(f).

@@ -99,10 +99,10 @@ export class Round {
     return answers;
   }
 
-  /** Evicts the least recently used entries beyond the member's share. Returns false if the next round must continue. */
-  evict(): boolean {
+  /** Evicts the least recently used entries beyond the member's share. The next round may have to continue. */
+  evict(): void {
     while (this.#freeEntries < 0 || this.#freeBytes < 0) {
-      if (this.#removedBytes >= MESSAGE_BYTES.value) return false;
+      if (this.#removedBytes >= MESSAGE_BYTES.value) return;
       let victim: Partition | undefined;
       for (const partition of this.#share.partitions.values())
         if ((partition.oldest?.usedAt ?? Infinity) < (victim?.oldest?.usedAt ?? Infinity)) victim = partition;
@@ -110,7 +110,6 @@ export class Round {
       this.#share.counts[expiresAt <= this.#now ? 'expirations' : 'evictions']++;
       this.#put(victim as Partition, name, null, 0);
     }
-    return true;
   }
 
   /** Removes the expired records of a partition. Returns false if the next round must continue. */
