@@ -87,7 +87,9 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     this.#nodes = nodes;
     this.#budgets = budgetsOf(exploration);
     this.#inFlight = new InFlight(nodes, { fifo, copies });
-    this.#stepper = new Stepper<S>(simulation, nodes, numberRequests(exploration, nodes), this.#inFlight, {
+    this.#stepper = new Stepper<S>(numberRequests(exploration, nodes), this.#inFlight, {
+      simulation,
+      nodes,
       mayCrash: this.#budgets.crashes !== 0,
       mayFailToPersist: this.#budgets.persistFailures !== 0,
       clock: checkedClock(exploration.clock),

@@ -27,11 +27,7 @@ export class Interner<T> {
   isIntact(keyOf: (item: T) => string): boolean {
     const stride = Math.ceil(this.size / SAMPLE_MAX);
     for (let number = 0; number < this.size; number += stride)
-      if (this.find(keyOf(this.at(number))) !== number) return false;
+      if (this.#numbers.get(keyOf(this.at(number))) !== number) return false;
     return true;
-  }
-
-  find(key: string): number | undefined {
-    return this.#numbers.get(key);
   }
 }

@@ -1,6 +1,7 @@
 /** The state space of a `Model`. States are stored unchanged and looked up by key. */
 import { fingerprint } from '@troupe/protocol';
 import { evaluateProperty } from '../property-checker.ts';
+import { Interner } from './interner.ts';
 import type { Model, ModelProperties } from './model.ts';
 import type { SpaceProperties, SpaceProperty, StateSpace, TraceStep, Visit } from './state-space.ts';
 
@@ -10,6 +11,7 @@ export class ModelSpace<State, Action> implements StateSpace {
   readonly #key: (state: State) => string | number;
   readonly #states: State[] = [];
   readonly #numbers = new Map<string | number, number>();
+  readonly #obligations = new Interner<undefined>();
 
   constructor(model: Model<State, Action>) {
     this.#model = model;
@@ -66,13 +68,8 @@ export class ModelSpace<State, Action> implements StateSpace {
     return undefined;
   }
 
-  readonly #obligations = new Map<string, number>();
-
   #obligation(action: Action): number {
-    const name = this.#showAction(action);
-    let obligation = this.#obligations.get(name);
-    if (obligation === undefined) this.#obligations.set(name, (obligation = this.#obligations.size));
-    return obligation;
+    return this.#obligations.number(this.#showAction(action), () => undefined);
   }
 
   #meet(state: State): number {

@@ -10,7 +10,7 @@ import { findUnmet } from './eventually.ts';
 import { IntList } from './int-list.ts';
 import { type Bound, EXPLORE_DEFAULTS, type ExplorationReport, type ExploreOptions, type Violation } from './report.ts';
 import type { SpaceProperties, SpaceProperty, StateSpace } from './state-space.ts';
-import { Traces } from './traces.ts';
+import { pathTo, traceAlong } from './traces.ts';
 
 /** The number of states between checks of elapsed time and memory use. */
 const CHECK_EVERY = 16_384;
@@ -57,7 +57,6 @@ class Search {
   readonly #name: string;
   readonly #space: StateSpace;
   readonly #options: ExploreOptions & Required<Omit<ExploreOptions, 'onProgress' | 'onBeat' | 'isCut'>>;
-  readonly #traces: Traces;
   /** The state from which each state was first reached, or -1 for an initial state. */
   readonly #parents = new IntList();
   readonly #reached: Record<string, number> = {};
@@ -79,7 +78,6 @@ class Search {
     this.#name = name;
     this.#space = space;
     this.#options = { ...EXPLORE_DEFAULTS, ...options };
-    this.#traces = new Traces(space, this.#parents);
     this.#always = [...space.properties.always];
     this.#awaited = new Map(space.properties.sometimes);
   }
@@ -163,7 +161,7 @@ class Search {
     for (const [property, holds] of this.#awaited) {
       if (holds(state) !== true) continue;
       this.#awaited.delete(property);
-      this.#reached[property] = this.#traces.path(state).length - 1;
+      this.#reached[property] = pathTo(state, this.#parents).length - 1;
     }
   }
 
@@ -178,7 +176,7 @@ class Search {
 
   #break(kind: Violation['kind'], property: string, verdict: boolean | string, state: number): void {
     const why = typeof verdict === 'string' ? verdict : `'${property}' does not hold`;
-    this.#violation = { kind, property, why, trace: this.#traces.to(state), loop: [] };
+    this.#violation = { kind, property, why, trace: traceAlong(this.#space, pathTo(state, this.#parents)), loop: [] };
   }
 
   #listUndecided(kind: keyof SpaceProperties, properties: Iterable<string>, undecided: Record<string, string>): void {
@@ -200,8 +198,8 @@ class Search {
       }
       const unmet = findUnmet(this.#space, holds, this.#parents);
       if (unmet === undefined) continue;
-      const trace = this.#traces.along(unmet.path);
-      const loop = this.#traces.along(unmet.loop).steps;
+      const trace = traceAlong(this.#space, unmet.path);
+      const loop = traceAlong(this.#space, unmet.loop).steps;
       const why =
         loop.length === 0
           ? 'it does not hold in a state where only faults can still happen'

@@ -26,8 +26,10 @@ import type { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
 import { essenceOf, LocalState, type LocalStep, type Outcome, type OwnStep, type Situation } from './local-state.ts';
 
-/** The search settings that affect a node's steps. */
+/** The system and the search settings that affect a node's steps. */
 export interface StepRules<S extends CoreShape = CoreShape> {
+  readonly simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>;
+  readonly nodes: readonly NodeId[];
   /** Whether crashes and failed writes are enabled. */
   readonly mayCrash: boolean;
   readonly mayFailToPersist: boolean;
@@ -56,8 +58,6 @@ export class Stepper<S extends CoreShape> {
   /** The interned lists of occurrences that steps produce. The empty list is number 0. */
   readonly told = new Interner<readonly Occurrence<S>[]>();
   readonly requests: readonly NodeRequest<S>[];
-  readonly #simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>;
-  readonly #nodes: readonly NodeId[];
   readonly #inFlight: InFlight;
   readonly #rules: StepRules<S>;
   /** The interned states of each node. */
@@ -65,19 +65,11 @@ export class Stepper<S extends CoreShape> {
   readonly #views = new Interner<undefined>();
   #hasFailed = false;
 
-  constructor(
-    simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>,
-    nodes: readonly NodeId[],
-    requests: readonly NodeRequest<S>[],
-    inFlight: InFlight,
-    rules: StepRules<S>,
-  ) {
-    this.#simulation = simulation;
-    this.#nodes = nodes;
+  constructor(requests: readonly NodeRequest<S>[], inFlight: InFlight, rules: StepRules<S>) {
     this.#inFlight = inFlight;
     this.#rules = rules;
     this.requests = requests;
-    this.#locals = nodes.map(() => new Interner<LocalState<S>>());
+    this.#locals = rules.nodes.map(() => new Interner<LocalState<S>>());
     this.told.number('[]', () => []);
   }
 
@@ -127,7 +119,7 @@ export class Stepper<S extends CoreShape> {
   /** Interns a node state and returns its number. */
   intern(node: number, situation: Situation<S>, failure?: string): number {
     if (failure !== undefined) this.#hasFailed = true;
-    const id = this.#nodes[node] as NodeId;
+    const id = this.#rules.nodes[node] as NodeId;
     const { isUp, isCorrect, driver, durable, clock } = situation;
     return (this.#locals[node] as Interner<LocalState<S>>).number(keyOf(situation, failure), () => {
       const seen = fingerprint([isUp, isCorrect, driver.state, durable, failure ?? '', clock]);
@@ -143,7 +135,7 @@ export class Stepper<S extends CoreShape> {
     switch (step.kind) {
       case 'message': {
         const { from, message } = this.#inFlight.envelope(step.envelope);
-        return this.#allOutcomes(node, local, (run) => run.message(this.#nodes[from] as NodeId, message));
+        return this.#allOutcomes(node, local, (run) => run.message(this.#rules.nodes[from] as NodeId, message));
       }
       case 'request': {
         const { id, request } = this.requests[step.index] as NodeRequest<S>;
@@ -169,7 +161,7 @@ export class Stepper<S extends CoreShape> {
     const outcomes: Outcome[] = [];
     const known = new Set<string>();
     do {
-      const run = new StepRun(this.#simulation, this.#nodes, node, local?.situation, tree, this.#rules);
+      const run = new StepRun(node, local?.situation, tree, this.#rules);
       let failure: string | undefined;
       coreCode.begin();
       try {
@@ -180,7 +172,7 @@ export class Stepper<S extends CoreShape> {
         if (error instanceof PropertyViolation) throw error;
         if (isTroupeError(error, 'TROUPE_SIM_DEFINITION') || isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw error;
         // Without an initial state there is nothing to explore.
-        if (!run.hasState) throw threw(`the options or init of ${this.#nodes[node]}`, error);
+        if (!run.hasState) throw threw(`the options or init of ${this.#rules.nodes[node]}`, error);
         failure = error instanceof Error ? `${error.name}: ${error.message}` : String(error);
       } finally {
         coreCode.isRunning = false;
@@ -210,7 +202,9 @@ export class Stepper<S extends CoreShape> {
 
   #outcome(node: number, run: StepRun<S>, failure: string | undefined): Outcome {
     const sends = failure === undefined ? run.sends : [];
-    const envelopes = sends.map(({ to, message }) => this.#inFlight.number(node, this.#nodes.indexOf(to), message));
+    const envelopes = sends.map(({ to, message }) =>
+      this.#inFlight.number(node, this.#rules.nodes.indexOf(to), message),
+    );
     const told = failure === undefined ? run.told : [];
     return {
       to: this.intern(node, run.situation, failure),
@@ -230,25 +224,14 @@ const timeAt = (clock: number, { clock: rules }: Pick<StepRules, 'clock'>): Tick
 class StepRun<S extends CoreShape> {
   readonly sends: { readonly to: NodeId; readonly message: S['Message'] }[] = [];
   readonly told: Occurrence<S>[] = [];
-  readonly #simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>;
-  readonly #nodes: readonly NodeId[];
   readonly #node: NodeId;
   readonly #tree: ChoiceTree;
   readonly #rules: StepRules<S>;
   #draft: Draft<S> | undefined;
   #machine: ((command: S['Command']) => S['Result']) | undefined;
 
-  constructor(
-    simulation: Pick<Simulation<S, unknown>, 'core' | 'options' | 'machine'>,
-    nodes: readonly NodeId[],
-    node: number,
-    from: Situation<S> | undefined,
-    tree: ChoiceTree,
-    rules: StepRules<S>,
-  ) {
-    this.#simulation = simulation;
-    this.#nodes = nodes;
-    this.#node = nodes[node] as NodeId;
+  constructor(node: number, from: Situation<S> | undefined, tree: ChoiceTree, rules: StepRules<S>) {
+    this.#node = rules.nodes[node] as NodeId;
     this.#tree = tree;
     this.#rules = rules;
     this.#draft = clonePlain(from) as Draft<S> | undefined;
@@ -264,11 +247,16 @@ class StepRun<S extends CoreShape> {
   }
 
   start(restarted: boolean): void {
-    const { core, options } = this.#simulation;
+    const { core, options } = this.#rules.simulation;
     const before = this.#draft;
     if (restarted) this.told.push({ kind: 'restart', node: this.#node });
     const durable = before === undefined ? this.#found() : before.durable;
-    const driver = new CoreDriver(core, options(this.#node, this.#nodes, chooseTame), this.#host, clonePlain(durable));
+    const driver = new CoreDriver(
+      core,
+      options(this.#node, this.#rules.nodes, chooseTame),
+      this.#host,
+      clonePlain(durable),
+    );
     this.#draft = {
       isUp: true,
       isCorrect: before?.isCorrect ?? true,
@@ -287,7 +275,7 @@ class StepRun<S extends CoreShape> {
   #found(): S['Durable'] | undefined {
     let durable: S['Durable'] | undefined;
     for (const record of this.#rules.records?.(this.#node) ?? [])
-      durable = this.#simulation.core.fold?.(durable, clonePlain(record));
+      durable = this.#rules.simulation.core.fold?.(durable, clonePlain(record));
     return durable;
   }
 
@@ -364,24 +352,24 @@ class StepRun<S extends CoreShape> {
 
   #makeDurable(records: readonly S['Record'][]): void {
     const draft = this.#now;
-    for (const record of records) draft.durable = this.#simulation.core.fold?.(draft.durable, record);
+    for (const record of records) draft.durable = this.#rules.simulation.core.fold?.(draft.durable, record);
   }
 
   #resume(): CoreDriver<S> {
-    return CoreDriver.resume(this.#simulation.core, this.#host, this.#now.driver);
+    return CoreDriver.resume(this.#rules.simulation.core, this.#host, this.#now.driver);
   }
 
   #apply(command: S['Command'], token: S['Token'] | undefined): void {
     const draft = this.#now;
     if (this.#machine === undefined) {
-      this.#machine = this.#simulation.machine?.(this.#node);
+      this.#machine = this.#rules.simulation.machine?.(this.#node);
       if (this.#machine !== undefined)
         for (const earlier of draft.commands) applyCommand(this.#machine, clonePlain(earlier));
     }
     if (this.#machine === undefined) {
       throw simError(
         'TROUPE_SIM_DEFINITION',
-        `Core ${this.#simulation.core.name} applied a command, but the simulation has no state machine. Add a machine field.`,
+        `Core ${this.#rules.simulation.core.name} applied a command, but the simulation has no state machine. Add a machine field.`,
       );
     }
     const result = applyCommand(this.#machine, clonePlain(command));
@@ -394,7 +382,7 @@ class StepRun<S extends CoreShape> {
     choose: (label, n) => (label === NONCE ? 0 : this.#tree.choose(label, n)),
     send: (to, message) => {
       // A message to a node outside the system is lost.
-      if (this.#nodes.includes(to)) this.sends.push({ to, message });
+      if (this.#rules.nodes.includes(to)) this.sends.push({ to, message });
     },
     setTimer: (ticket, delay) => this.#setTimer(ticket, delay),
     cancelTimer: (ticket) => void this.#now.due.delete(ticket),
@@ -402,6 +390,6 @@ class StepRun<S extends CoreShape> {
     apply: (command, token) => this.#apply(command, token),
     reply: (id, reply) => this.told.push({ kind: 'reply', node: this.#node, id, reply }),
     indicate: (indication) => this.told.push({ kind: 'indication', node: this.#node, indication }),
-    request: () => rejectLowerLayerRequest(this.#simulation.core),
+    request: () => rejectLowerLayerRequest(this.#rules.simulation.core),
   };
 }
