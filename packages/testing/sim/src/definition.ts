@@ -96,11 +96,7 @@ export function checkDefinition<S extends CoreShape, O>(simulation: Simulation<S
     observer,
   );
   const [least, most] = checkNodes(simulation.nodes);
-  for (const part of ['safetyTicks', 'livenessTicks'] as const) {
-    const ticks = simulation[part];
-    demand(ticks === undefined || isCount(ticks), `${part} to be a non-negative integer`, ticks);
-  }
-  for (const part of ['always', 'finally', 'sometimes', 'eventually'] as const) checkProperties(part, simulation[part]);
+  checkPhases(simulation);
   const { processes } = checkFaults(simulation);
   for (let size = least; size <= most; size++) {
     const crashes = processes.crashes(size);
@@ -167,7 +163,16 @@ function checkNodes(nodes: number | readonly [least: number, most: number]): rea
   return [least as number, most as number];
 }
 
-export function checkProperties(part: string, properties: unknown): void {
+/** Validates the lengths of the phases, and the properties that are checked in them. */
+export function checkPhases(simulation: Partial<Record<keyof Simulation<CoreShape>, unknown>>): void {
+  for (const part of ['safetyTicks', 'livenessTicks'] as const) {
+    const ticks = simulation[part];
+    demand(ticks === undefined || isCount(ticks), `${part} to be a non-negative integer`, ticks);
+  }
+  for (const part of ['always', 'finally', 'sometimes', 'eventually'] as const) checkProperties(part, simulation[part]);
+}
+
+function checkProperties(part: string, properties: unknown): void {
   if (properties === undefined) return;
   demand(
     typeof properties === 'object' && properties !== null,

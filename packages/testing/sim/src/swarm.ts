@@ -3,7 +3,7 @@
  *
  * @paper Groce et al.: Swarm testing (ISSTA 2012)
  */
-import { assertOption } from '@troupe/protocol';
+import { assertOption, type Choose } from '@troupe/protocol';
 import {
   type ClockFaults,
   type DiskFaults,
@@ -22,8 +22,6 @@ const TICKS_MAX = 2 ** 30;
 
 /** The prefix of the choice labels used here. */
 export const SWARM = 'swarm ';
-
-type Choose = (label: string, n: number) => number;
 
 /** The distribution of message delays. */
 export type DelaySpread = 'even' | 'long-tailed';

@@ -2,7 +2,6 @@
  * A human-readable record of a run: each node's events and the messages between them. Ordinary runs record no trace.
  */
 import type { NodeId } from '@troupe/protocol';
-import type { WorldEvent } from './world/event-queue.ts';
 
 /** A message sent during a traced event. */
 export interface TracedSend {
@@ -56,15 +55,10 @@ export interface TracedEvent extends EventDescription {
   readonly fields?: readonly StateField[];
 }
 
-/** An event that can appear in a trace. */
-export interface Describable {
-  describe(): EventDescription;
-}
-
 /** A longer run keeps only its last events. */
 export const TRACE_EVENTS_MAX = 10_000;
 
-type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
+export type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
 
 /** @internal */
 export class Tracer {
@@ -78,15 +72,6 @@ export class Tracer {
 
   get events(): readonly TracedEvent[] {
     return this.#events;
-  }
-
-  begin(at: number, event: WorldEvent, happens: boolean): void {
-    if (!happens) return;
-    const described: EventDescription =
-      'describe' in event
-        ? (event as unknown as Describable).describe()
-        : { node: undefined, kind: 'other', text: event.label() };
-    this.open(at, described);
   }
 
   /**

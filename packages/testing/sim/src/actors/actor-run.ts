@@ -8,12 +8,11 @@ import type { Chooser } from '../choices/chooser.ts';
 import { checkActorDefinition } from '../definition.ts';
 import { SimDisk } from '../disk/sim-disk.ts';
 import { simError } from '../errors.ts';
-import { type DiskFaults, FAULTS, type FaultBounds } from '../faults.ts';
+import { type DiskFaults, FAULTS, type FaultBounds, NO_FAULTS } from '../faults.ts';
 import { PropertyViolation, type RunOutcome, type Violation, violationOf } from '../outcome.ts';
 import { PropertyChecker } from '../property-checker.ts';
 import { assertBounds, drawFaults } from '../swarm.ts';
 import type { Tracer } from '../trace.ts';
-import { checkChoiceCount } from '../world/choice-count.ts';
 import { World } from '../world/world.ts';
 import type { ActorFaults, ActorSimulation, ActorView, ActorWorld } from './actor-simulation.ts';
 import { actorStates, fingerprint, statesText } from './actor-states.ts';
@@ -92,8 +91,6 @@ class ActorRun<O> {
   private hasEnded = false;
   private phase: 'setup' | 'safety' | 'liveness' = 'setup';
   private hasProgressed = false;
-  /** The event count when the fault-free phase began. */
-  private eventsUnderFaults: number | undefined = undefined;
   /** Properties are not checked while a snapshot is being restored, because some actors are still missing. */
   private isRestoring = false;
 
@@ -165,11 +162,7 @@ class ActorRun<O> {
     }
     return {
       violation,
-      events: this.world.events,
-      calmEvents: this.world.events - (this.eventsUnderFaults ?? this.world.events),
-      ticks: this.world.now,
-      hash: this.world.hash,
-      operations: this.world.operations,
+      ...this.world.totals,
       reached: this.checker.reached,
       faults: { ...this.faults.counts, ...this.disk.counts },
       logs: this.cluster.logs,
@@ -189,8 +182,7 @@ class ActorRun<O> {
         if (eventually === undefined && !this.checker.hasFinally && this.hasEnded) return false;
         this.phase = 'liveness';
         world.now = Math.max(world.now, safetyTicks);
-        this.eventsUnderFaults = world.events;
-        world.tracer?.open(world.now, { node: undefined, kind: 'fault', text: 'faults end' });
+        world.markEndOfFaults();
         this.faults.heal();
         this.disk.heal();
         this.cluster.buggify.calm();
@@ -280,10 +272,7 @@ class ActorRun<O> {
       isUp: (node) => supervision.living(supervision.indexOf(node)) !== undefined,
       after: (ticks, action) => void cluster.plan(supervision.main, world.now + ticks, PROGRAM, action),
       sleep: (ticks) => supervision.main.sleep(ticks),
-      choose: (label, n) => {
-        checkChoiceCount(n);
-        return world.choose(label, n);
-      },
+      choose: world.checkedChoose,
       completed: () => void world.operations++,
       ready: () => this.chooser.ready?.(),
       crash: (node) => supervision.crash(supervision.indexOf(node), 'a fault of the program'),
@@ -318,16 +307,9 @@ class ActorRun<O> {
 
 function bounds(given: ActorFaults | undefined): FaultBounds {
   const all: FaultBounds = {
-    links: {
-      ...ACTOR_FAULTS.links,
-      ...given?.links,
-      lossPerMille: 0,
-      duplicatePerMille: 0,
-      fifo: false,
-      partitions: false,
-    },
+    links: { ...NO_FAULTS.links, ...ACTOR_FAULTS.links, ...given?.links },
     processes: { ...ACTOR_FAULTS.processes, ...given?.processes, recovery: true, omission: false },
-    disks: { delayMax: 0 as FaultBounds['disks']['delayMax'], loseUnsynced: false, failurePerMille: 0, full: false },
+    disks: NO_FAULTS.disks,
     clocks: { ...ACTOR_FAULTS.clocks, ...given?.clocks, jumpMax: 0 } as FaultBounds['clocks'],
   };
   assertBounds(all);

@@ -6,6 +6,7 @@
  */
 import type { Broker } from '@troupe/actors';
 import { DELAY } from '../choices/priority-chooser.ts';
+import { countIn } from '../evidence.ts';
 import { FaultAct } from '../world/acts.ts';
 import type { World } from '../world/world.ts';
 import { type BrokerFaults, drawBrokerFaults } from './broker-faults.ts';
@@ -83,7 +84,7 @@ export class SimBroker {
 
   /** Blocks all traffic of a process. Its clients give up their connections when their pings go unanswered. */
   cut(process: string): void {
-    this.count('cut off from the broker');
+    countIn(this.counts, 'cut off from the broker');
     this.routeOf(process).isCut = true;
   }
 
@@ -95,7 +96,7 @@ export class SimBroker {
 
   /** Holds the messages for a process, as if it had stopped reading. Publishers see no error. */
   pause(process: string): void {
-    if (this.openSockets(process).length > 0) this.count('broker connections paused');
+    if (this.openSockets(process).length > 0) countIn(this.counts, 'broker connections paused');
     this.routeOf(process).isPaused = true;
   }
 
@@ -104,7 +105,7 @@ export class SimBroker {
     const route = this.routeOf(process);
     if (route.isPaused && this.chooseBreak(`${process} is a slow consumer`, 2) === 1) {
       const sockets = this.openSockets(process);
-      if (sockets.length > 0) this.count('slow consumer dropped');
+      if (sockets.length > 0) countIn(this.counts, 'slow consumer dropped');
       for (const socket of sockets) this.server.drop(socket, 'slow consumer');
     }
     route.isPaused = false;
@@ -113,13 +114,13 @@ export class SimBroker {
 
   /** Adds `ticks` to the latency of a process in each direction, and as much per 64 KiB. 0 restores full speed. */
   slow(process: string, ticks: number): void {
-    if (ticks > 0) this.count('slow link to the broker');
+    if (ticks > 0) countIn(this.counts, 'slow link to the broker');
     this.routeOf(process).slowness = ticks;
   }
 
   /** Breaks the connections of a process, as a failover to another server does. Its clients reconnect. */
   disconnect(process: string): void {
-    this.count('broker connections broken');
+    countIn(this.counts, 'broker connections broken');
     for (const socket of this.openSockets(process)) {
       socket.toClient.clear();
       socket.toClient.send(() => socket.onClosed('connection reset'));
@@ -131,13 +132,13 @@ export class SimBroker {
 
   /** Splits the servers. The given processes reach only each other, and not JetStream. An empty list ends the split. */
   partition(processes: readonly string[]): void {
-    if (processes.length > 0) this.count('broker partitioned');
+    if (processes.length > 0) countIn(this.counts, 'broker partitioned');
     this.server.isolated = new Set(processes);
   }
 
   /** Kills the server. It keeps its streams. */
   stop(): void {
-    this.count('broker stopped');
+    countIn(this.counts, 'broker stopped');
     this.server.isRunning = false;
     for (const socket of this.server.sockets.keys()) this.server.drop(socket, 'connection reset');
   }
@@ -148,13 +149,13 @@ export class SimBroker {
 
   /** Sets whether JetStream responds. Other traffic is not affected. */
   setJetStream(isAvailable: boolean): void {
-    if (!isAvailable) this.count('JetStream unavailable');
+    if (!isAvailable) countIn(this.counts, 'JetStream unavailable');
     this.server.areStreamsAvailable = isAvailable;
   }
 
   /** Deletes all streams. */
   wipeJetStream(): void {
-    this.count('JetStream wiped');
+    countIn(this.counts, 'JetStream wiped');
     this.server.streams.clear();
   }
 
@@ -236,14 +237,10 @@ export class SimBroker {
     });
     toServer.close();
     if (fate === 2) toServer.postpone(1 + this.world.choose(`the lateness of ${process}`, LATE_TICKS_MAX));
-    if (fate !== 0) this.count(fate === 1 ? 'last messages lost' : 'last messages late');
+    if (fate !== 0) countIn(this.counts, fate === 1 ? 'last messages lost' : 'last messages late');
   }
 
   private chooseBreak(label: string, n: number): number {
     return this.faults.disconnects && !this.isFaultFree ? this.world.choose(label, n) : 0;
-  }
-
-  private count(fault: string): void {
-    this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

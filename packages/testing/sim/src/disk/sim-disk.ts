@@ -6,6 +6,7 @@ import type { Choose } from '@troupe/actors';
 import type { SyncFault } from '@troupe/storage/memory';
 import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { DELAY } from '../choices/priority-chooser.ts';
+import { countIn } from '../evidence.ts';
 import { type DiskFaults, FAULTS } from '../faults.ts';
 import { assertBounds, drawDiskFaults } from '../swarm.ts';
 import type { World } from '../world/world.ts';
@@ -49,13 +50,13 @@ export class SimDisk {
 
   /** Replaces the disk with an empty one. Open volumes and tables fail at their next sync. */
   wipe(): void {
-    this.count('disk wiped');
+    countIn(this.counts, 'disk wiped');
     this.files = new FileTree();
   }
 
   /** Rejects writes that need space, until `free` is called or `ticks` have passed. */
   fill(ticks: number = Number.POSITIVE_INFINITY): void {
-    this.count('disk full');
+    countIn(this.counts, 'disk full');
     this.fullUntil = this.world.now + ticks;
   }
 
@@ -65,7 +66,7 @@ export class SimDisk {
 
   /** Adds `ticks` to each step of an operation. 0 restores full speed. */
   slow(ticks: number): void {
-    if (ticks > 0) this.count('disk slow');
+    if (ticks > 0) countIn(this.counts, 'disk slow');
     this.slowness = ticks;
   }
 
@@ -79,7 +80,7 @@ export class SimDisk {
   /** Chooses what a crash loses. The value 0 loses nothing. */
   readonly chooseLoss: Choose = (label, n) => {
     const value = this.bounds.loseUnsynced ? this.choose(label, n) : 0;
-    if (value > 0) this.count('disk loses a write');
+    if (value > 0) countIn(this.counts, 'disk loses a write');
     return value;
   };
 
@@ -96,7 +97,7 @@ export class SimDisk {
       this.fill(1 + this.choose('disk stays full', FULL_TICKS_MAX));
     if (needsSpace && isFull()) return 'full';
     if (this.isHealed || !this.happens('disk fails', this.faults.failurePerMille, 1_000)) return undefined;
-    this.count('disk failure');
+    countIn(this.counts, 'disk failure');
     return 'failed';
   }
 
@@ -110,9 +111,5 @@ export class SimDisk {
 
   private choose(label: string, n: number): number {
     return this.world.choose(`${this.name} ${label}`, n);
-  }
-
-  private count(fault: string): void {
-    this.counts[fault] = (this.counts[fault] ?? 0) + 1;
   }
 }

@@ -28,8 +28,6 @@ export interface Listener {
 export class Network {
   readonly environment: Environment;
   readonly limits: FaultLimits['connections'];
-  /** How often each kind of fault occurred. */
-  readonly counts: Record<string, number>;
   readonly faults: PacketFaults;
   /** The target machine of each connection that the scenario has begun. */
   readonly clientTargets: string[] = [];
@@ -47,7 +45,6 @@ export class Network {
     this.environment = environment;
     this.limits = limits;
     this.faults = new PacketFaults(environment, limits);
-    this.counts = this.faults.counts;
     for (const name of [...processes, CLIENTS]) this.machines.set(this.addHost(name, '10.0'), name);
   }
 

@@ -10,15 +10,13 @@ const cpuUsage = (): object => ({ user: 0, system: 0 });
 const utilization = ({ thread }: Call): object => ({ idle: thread.uptime, active: 0, utilization: 0 });
 
 /** Returns a histogram with one delay, that of a punctual timer. */
-function monitorDelay({ node }: Call, { resolution = 10 } = {}): object | undefined {
-  let monitor: object | undefined;
-  node.unguarded(() => {
+function monitorDelay({ node }: Call, { resolution = 10 } = {}): object {
+  return node.unguarded(() => {
     const histogram = process.getBuiltinModule('node:perf_hooks').createHistogram();
     histogram.record(resolution * 1e6);
     override(histogram, { enable: () => true, disable: () => true, reset() {}, [Symbol.dispose]() {} });
-    monitor = histogram;
+    return histogram;
   });
-  return monitor;
 }
 
 export const MACHINE_METRICS: StandIns = {

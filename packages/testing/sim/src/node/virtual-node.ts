@@ -56,7 +56,8 @@ export class VirtualNode {
   readonly network: Network;
   /** The functions to call when the run has finished. */
   readonly afterRun = new Set<() => void>();
-  private readonly clients: SimHost;
+  /** The thread of the scenario, which never fails. */
+  readonly clients: SimHost;
   private readonly threads = new Map<object, SimThread>();
   private readonly retained: unknown[] = [];
   private seed: number | undefined = undefined;
@@ -71,7 +72,7 @@ export class VirtualNode {
   get running(): SimThread | undefined {
     const { loop } = this.environment;
     if (!loop.isRunning) return undefined;
-    return this.threadOf(runningIncarnation(loop)?.host ?? (loop.current as SimHost | undefined) ?? this.clients);
+    return this.threadOf(runningIncarnation(loop)?.host ?? loop.current ?? this.clients);
   }
 
   threadOf({ thread: host }: SimHost): SimThread {

@@ -1,7 +1,7 @@
 /** Validates the definition of a simulation of processes. */
 import { checkDefaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
-import { checkFaultNames, checkNames, checkProperties, demand } from '../definition.ts';
+import { checkFaultNames, checkNames, checkPhases, demand } from '../definition.ts';
 import { simError } from '../errors.ts';
 import type { FaultBounds } from '../faults.ts';
 import { isCount } from '../is-count.ts';
@@ -50,11 +50,7 @@ export function checkProcessDefinition(simulation: ProcessSimulation<Record<stri
     demand(/^[\w.-]{1,64}$/.test(process), 'a process name of letters, digits, dots, dashes or underscores', process);
     demand(typeof main === 'function', `the main of process '${process}' to be a function`, main);
   }
-  for (const part of ['safetyTicks', 'livenessTicks'] as const) {
-    const ticks = simulation[part];
-    demand(ticks === undefined || isCount(ticks), `${part} to be a non-negative integer`, ticks);
-  }
-  for (const part of ['always', 'finally', 'sometimes', 'eventually'] as const) checkProperties(part, simulation[part]);
+  checkPhases(simulation);
   demand(
     faults === undefined || faults === false || Object(faults) === faults,
     'faults to be an object or false',

@@ -38,7 +38,7 @@ const context = processContext as AsyncLocalStorage<Incarnation>;
 
 /** Returns the incarnation whose code is running. The kernel clears the async context, so the event decides there. */
 export function runningIncarnation(loop: EventLoop): Incarnation | undefined {
-  const owner = loop.isRunning ? (loop.current as SimHost | undefined)?.cluster.options.process : undefined;
+  const owner = loop.isRunning ? loop.current?.cluster.options.process : undefined;
   return context.getStore() ?? (owner as Incarnation | undefined);
 }
 
@@ -100,7 +100,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
 
   /** The running thread. A worker that crashes must lose its own locks and connections, and not those of main. */
   get host(): SimHost {
-    const running = this.environment.loop.current as SimHost | undefined;
+    const running = this.environment.loop.current;
     return running?.cluster.options.process === this ? running : this.main;
   }
 

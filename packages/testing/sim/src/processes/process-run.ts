@@ -24,7 +24,6 @@ import { PropertyChecker } from '../property-checker.ts';
 import { drawFaults } from '../swarm.ts';
 import type { Tracer } from '../trace.ts';
 import { Buggify } from '../world/buggify.ts';
-import { checkChoiceCount } from '../world/choice-count.ts';
 import { drawThresholds, restoreThresholds } from '../world/thresholds.ts';
 import { World } from '../world/world.ts';
 import { isApplicationActor, shownActorFilter } from './application-actors.ts';
@@ -100,8 +99,6 @@ class ProcessRun {
   private hasProgressed = false;
   /** The time at which the current phase ends. */
   private until: number;
-  /** The event count when the fault-free phase began. */
-  private eventsUnderFaults: number | undefined = undefined;
 
   constructor(simulation: AnySimulation, chooser: Chooser, tracer: Tracer | undefined) {
     checkProcessDefinition(simulation);
@@ -110,10 +107,6 @@ class ProcessRun {
     this.until = simulation.safetyTicks ?? SAFETY_TICKS;
     const world = (this.world = new World(chooser, tracer));
     if (tracer !== undefined) tracer.isBrief = true;
-    const choose = (label: string, n: number): number => {
-      checkChoiceCount(n);
-      return world.choose(label, n);
-    };
     const limits = faultLimits(simulation.faults);
     const links = { ...NO_FAULTS.links, delayMax: limits.threads.delayMax as Ticks };
     const broker = new SimBroker(world, limits.broker);
@@ -124,10 +117,10 @@ class ProcessRun {
       broker,
       partitions: new Partitions(broker),
       buggify: new Buggify(world),
-      timing: drawFaults({ ...NO_FAULTS, links, clocks: limits.clocks }, choose),
+      timing: drawFaults({ ...NO_FAULTS, links, clocks: limits.clocks }, world.checkedChoose),
       watch: (handling) => chooser.within?.(handling),
       isShown: shownActorFilter(simulation.shownActors),
-      observed: simulation.observed?.(choose),
+      observed: simulation.observed?.(world.checkedChoose),
       logs,
       separation: new Separation(logs, simulation.nodeApis === 'simulate'),
       exits: [],
@@ -192,15 +185,11 @@ class ProcessRun {
       (to) => !environment.databases.has(to),
     ).length;
     const faults = { ...this.faults.counts };
-    for (const { counts } of [environment.broker, this.node.network, ...this.processes.map(({ disk }) => disk)])
+    for (const { counts } of [environment.broker, this.node.network.faults, ...this.processes.map(({ disk }) => disk)])
       for (const [kind, count] of Object.entries(counts)) faults[kind] = (faults[kind] ?? 0) + count;
     return {
       violation,
-      events: world.events,
-      calmEvents: world.events - (this.eventsUnderFaults ?? world.events),
-      ticks: world.now,
-      hash: world.hash,
-      operations: world.operations,
+      ...world.totals,
       reached: this.checker.reached,
       faults,
       logs: environment.logs,
@@ -242,10 +231,9 @@ class ProcessRun {
   }
 
   private start(): void {
-    const { environment, processes, clients, node } = this;
+    const { processes, clients, node } = this;
     const heal = (): void => this.heal();
-    const completed = (): void => void this.world.operations++;
-    const scenario = this.simulation.run(scenarioWorld({ environment, processes, clients, node, heal, completed }));
+    const scenario = this.simulation.run(scenarioWorld(node, processes, heal));
     // The scenario runs first, so that it can keep a process from starting.
     for (const process of processes) process.start();
     this.faults.start();
@@ -266,8 +254,7 @@ class ProcessRun {
     if (environment.isHealed) return;
     environment.isHealed = true;
     this.until = world.now + (this.simulation.livenessTicks ?? LIVENESS_TICKS);
-    this.eventsUnderFaults = world.events;
-    world.tracer?.open(world.now, { node: undefined, kind: 'fault', text: 'faults end' });
+    world.markEndOfFaults();
     world.calm();
     environment.buggify.calm();
     this.faults.heal();

@@ -8,7 +8,7 @@ import type { SimHost } from '../actors/nodes/sim-host.ts';
 import { DELAY } from '../choices/priority-chooser.ts';
 import { SWARM } from '../swarm.ts';
 import { FaultAct, FaultDraw, FaultEnd } from '../world/acts.ts';
-import { outwards } from '../world/node-clock.ts';
+import { drawDeviation } from '../world/node-clock.ts';
 import type { World } from '../world/world.ts';
 import type { Environment } from './environment.ts';
 import type { FaultLimits } from './fault-limits.ts';
@@ -154,7 +154,7 @@ export class RandomFaults {
         });
       case 'clock jump':
         return this.injectIntoOne(kind, processes, (process) => {
-          process.wallShift += outwards(world.choose('clock jumps by', 2 * limits.clocks.jumpMax + 1));
+          process.wallShift += drawDeviation(world, 'clock jumps by', limits.clocks.jumpMax);
         });
       case 'thread crash':
         return this.crashThread(running);

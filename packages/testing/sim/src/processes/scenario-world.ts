@@ -6,31 +6,23 @@ import { isCount } from '../is-count.ts';
 import { serveOrigin } from '../node/outside-service.ts';
 import type { VirtualNode } from '../node/virtual-node.ts';
 import { InternalAct } from '../world/acts.ts';
-import { checkChoiceCount } from '../world/choice-count.ts';
 import { callProcess, fetchAsClient } from './client-call.ts';
-import type { Environment } from './environment.ts';
 import { runningIncarnation } from './incarnation.ts';
 import type { ProcessWorld } from './process-simulation.ts';
 import type { SimProcess } from './sim-process.ts';
 
-export interface ScenarioSetup {
-  readonly environment: Environment;
-  readonly processes: readonly SimProcess[];
-  /** The thread of the scenario, which never fails. */
-  readonly clients: SimHost;
-  readonly node: VirtualNode;
-  readonly heal: () => void;
-  readonly completed: () => void;
-}
-
-export function scenarioWorld(setup: ScenarioSetup): ProcessWorld<Record<string, unknown>, unknown> {
-  const { environment, processes, clients } = setup;
+export function scenarioWorld(
+  node: VirtualNode,
+  processes: readonly SimProcess[],
+  heal: () => void,
+): ProcessWorld<Record<string, unknown>, unknown> {
+  const { environment, clients } = node;
   const { world, broker, partitions } = environment;
   const names = processes.map(({ name }) => name);
 
   /** Returns the thread on which the calling code continues, so that it pauses and ends with its process. */
   function here(): SimHost {
-    const host = runningIncarnation(environment.loop)?.main ?? setup.node.running?.host ?? clients;
+    const host = runningIncarnation(environment.loop)?.main ?? node.running?.host ?? clients;
     host.cluster.mustBeWithin(host);
     return host;
   }
@@ -80,7 +72,7 @@ export function scenarioWorld(setup: ScenarioSetup): ProcessWorld<Record<string,
       return callProcess(here(), named(name), request, options) as Promise<never>;
     },
     fetch: (input, init) => fetchAsClient(here(), input, init),
-    serve: (origin, handler) => serveOrigin(setup.node, origin, handler),
+    serve: (origin, handler) => serveOrigin(node, origin, handler),
     status: (name) => named(name).status,
     whenUp,
     after(ticks, action) {
@@ -88,16 +80,13 @@ export function scenarioWorld(setup: ScenarioSetup): ProcessWorld<Record<string,
       host.cluster.plan(host, world.now + mustBeTicks(ticks), PROGRAM, action);
     },
     sleep: (ticks) => here().sleep(mustBeTicks(ticks)),
-    choose(label, n) {
-      checkChoiceCount(n);
-      return world.choose(label, n);
-    },
+    choose: world.checkedChoose,
     pick(label, values) {
       demand(Array.isArray(values) && values.length > 0, 'a non-empty array to pick from', values);
       return values[world.choose(label, values.length)] as never;
     },
-    heal: setup.heal,
-    completed: setup.completed,
+    heal,
+    completed: () => void world.operations++,
     disk: (name) => named(name).disk.forHost(here()),
     kill(name, options = {}) {
       checkNames('the options of kill', options, { powerLoss: true });

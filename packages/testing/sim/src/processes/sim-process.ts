@@ -7,7 +7,7 @@ import { DELAY } from '../choices/priority-chooser.ts';
 import type { SimDisk } from '../disk/sim-disk.ts';
 import { countIn, errorText } from '../evidence.ts';
 import { InternalAct } from '../world/acts.ts';
-import { NodeClock, outwards } from '../world/node-clock.ts';
+import { drawClock, type NodeClock } from '../world/node-clock.ts';
 import type { Environment } from './environment.ts';
 import { Incarnation } from './incarnation.ts';
 import type { ProcessExit, ProcessMain, ProcessStatus } from './process-simulation.ts';
@@ -40,10 +40,7 @@ export class SimProcess {
     this.name = name;
     this.main = main;
     this.disk = disk;
-    const { driftPerMillion, offsetMax } = environment.timing.clocks;
-    const around = (label: string, most: number): number =>
-      most === 0 ? 0 : outwards(environment.world.choose(`${label} ${name}`, 2 * most + 1));
-    this.clock = new NodeClock(around('drift', driftPerMillion), offsetMax + around('offset', offsetMax));
+    this.clock = drawClock(environment.world, name, environment.timing.clocks);
   }
 
   get status(): ProcessStatus {

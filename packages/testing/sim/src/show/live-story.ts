@@ -7,7 +7,7 @@
  */
 import type { SystemTrace, TracedActor, TracedMessage, TraceEvent } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
-import type { TracedEvent, TracedSend } from '../trace.ts';
+import type { Draft, TracedEvent, TracedSend } from '../trace.ts';
 import type { Story } from './story.ts';
 
 /** Options for `liveStory`. */
@@ -30,8 +30,6 @@ export interface LiveStoryOptions {
 
 /** The control messages that are shown even without `housekeeping`. */
 const SHOWN_CONTROL: ReadonlySet<string> = new Set(['start', 'spawn', 'stop', 'exit', 'down']);
-
-type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { sent: TracedSend[]; told: string[] };
 
 /** A row that later events may still join. */
 interface Row {

@@ -8,7 +8,6 @@ import { simError } from '../errors.ts';
 import { threw } from '../outcome.ts';
 import type { ClientWorld } from '../simulation.ts';
 import type { EventDescription } from '../trace.ts';
-import { checkChoiceCount } from './choice-count.ts';
 import type { CoreNode } from './core-node.ts';
 import { WorldEvent } from './event-queue.ts';
 import type { World } from './world.ts';
@@ -102,10 +101,7 @@ export class Clients<S extends CoreShape> {
         return requestId;
       },
       completed: () => void world.operations++,
-      choose: (label, n) => {
-        checkChoiceCount(n);
-        return world.choose(label, n);
-      },
+      choose: world.checkedChoose,
     };
   }
 

@@ -36,7 +36,6 @@ abstract class NodeEvent<S extends CoreShape> extends WorldEvent {
     this.take();
   }
 
-  abstract describe(): EventDescription;
   protected abstract take(): void;
 }
 

@@ -15,14 +15,13 @@ import type { Tracer } from '../trace.ts';
 import type { Occurrence, View } from '../view.ts';
 import { Buggify } from './buggify.ts';
 import { type Adversary, type AdversaryContext, SEEN_MAX, type Sent } from './byzantine.ts';
-import { checkChoiceCount } from './choice-count.ts';
 import { Clients } from './clients.ts';
 import { Delivery, OrderedDelivery } from './core-events.ts';
 import { CoreNode } from './core-node.ts';
 import { FaultInjector } from './fault-injector.ts';
 import { Links } from './links.ts';
 import { fieldsOf, textOf, wholeTextOf } from './message-text.ts';
-import { NodeClock, outwards } from './node-clock.ts';
+import { drawClock } from './node-clock.ts';
 import { drawThresholds, restoreThresholds } from './thresholds.ts';
 import { World } from './world.ts';
 
@@ -47,8 +46,6 @@ export class CoreRun<S extends CoreShape, O> {
   readonly #observed: O;
   readonly #buggify: Buggify;
   readonly #drawnOptions = new Map<string, { readonly n: number; readonly value: number }>();
-  /** The event count when the fault-free phase began. */
-  #eventsUnderFaults: number | undefined;
 
   constructor(simulation: Simulation<S, O>, chooser: Chooser, tracer?: Tracer) {
     this.#simulation = simulation;
@@ -94,14 +91,10 @@ export class CoreRun<S extends CoreShape, O> {
     }
     return {
       violation,
-      events: this.#world.events,
-      calmEvents: this.#world.events - (this.#eventsUnderFaults ?? this.#world.events),
-      ticks: this.#world.now,
-      hash: this.#world.hash,
-      operations: this.#world.operations,
+      ...this.#world.totals,
       replies: this.#clients.replies,
       reached: this.#checker.reached,
-      faults: { ...Object.fromEntries(this.#injector.counts), ...this.#randomFaults() },
+      faults: { ...this.#injector.counts, ...this.#randomFaults() },
     };
   }
 
@@ -130,8 +123,7 @@ export class CoreRun<S extends CoreShape, O> {
     }
     if (!hasFaultFreePhase) return;
     world.now = Math.max(world.now, safetyTicks);
-    this.#eventsUnderFaults = world.events;
-    tracer?.open(world.now, { node: undefined, kind: 'fault', text: 'faults end' });
+    world.markEndOfFaults();
     this.#injector.heal();
     this.#buggify.calm();
     world.calm();
@@ -158,9 +150,6 @@ export class CoreRun<S extends CoreShape, O> {
   }
 
   #makeNode(id: NodeId, index: number, ids: readonly NodeId[], faults: DrawnFaults): CoreNode<S> {
-    const { driftPerMillion, offsetMax } = faults.clocks;
-    const within = (label: string, most: number) =>
-      most === 0 ? 0 : outwards(this.#world.choose(`${label} ${id}`, 2 * most + 1));
     const { core, machine } = this.#simulation;
     const options = this.#simulation.options(id, ids, (label, n) => this.#drawOption(label, n));
     const records = this.#simulation.records?.(id) ?? [];
@@ -173,8 +162,7 @@ export class CoreRun<S extends CoreShape, O> {
       machine,
       records,
       world: this.#world,
-      // Center the offsets on offsetMax, because a clock cannot read less than 0.
-      clock: new NodeClock(within('drift', driftPerMillion), offsetMax + within('offset', offsetMax)),
+      clock: drawClock(this.#world, id, faults.clocks),
       disk: faults.disks,
       buggify: this.#buggify,
       send: (from, to, message) => this.#send(from, to, message),
@@ -185,8 +173,7 @@ export class CoreRun<S extends CoreShape, O> {
   #drawOption(label: string, n: number): number {
     const drawn = this.#drawnOptions.get(label);
     if (drawn === undefined) {
-      checkChoiceCount(n);
-      const value = this.#world.choose(`option ${label}`, n);
+      const value = this.#world.checkedChoose(`option ${label}`, n);
       this.#drawnOptions.set(label, { n, value });
       return value;
     }
@@ -220,10 +207,7 @@ export class CoreRun<S extends CoreShape, O> {
       self: from.id,
       nodes: this.#nodes.map(({ id }) => id),
       seen,
-      choose: (label, n) => {
-        checkChoiceCount(n);
-        return this.#world.choose(label, n);
-      },
+      choose: this.#world.checkedChoose,
     };
     const sent = { to, message };
     for (const act of askAdversary(this.#simulation.byzantine.adversary, sent, context))

@@ -1,5 +1,6 @@
 /** The events of a simulation, and the interface of the queue that orders them. */
 import type { Occasion, Origin } from '../choices/chooser.ts';
+import type { EventDescription } from '../trace.ts';
 
 export abstract class WorldEvent implements Occasion {
   /** The virtual time, and the order among events in the same tick. Set by the queue. */
@@ -28,6 +29,7 @@ export abstract class WorldEvent implements Occasion {
 
   abstract readonly origin: Origin;
   abstract label(): string;
+  abstract describe(): EventDescription;
   abstract happen(): void;
 
   /** Returns `true` if the event cannot happen now and its owner has taken it, to run later with `World.happen`. */

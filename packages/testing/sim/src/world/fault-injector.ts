@@ -12,7 +12,7 @@ import type { DrawnFaults } from '../swarm.ts';
 import { FaultAct, FaultDraw, InternalAct } from './acts.ts';
 import type { CoreNode } from './core-node.ts';
 import type { Links } from './links.ts';
-import { outwards } from './node-clock.ts';
+import { drawDeviation } from './node-clock.ts';
 import { cutFor, PARTITIONS } from './partition.ts';
 import type { World } from './world.ts';
 
@@ -42,7 +42,7 @@ const FAILURES: ReadonlySet<FaultKind> = new Set(['crash', 'omission', 'disk ful
 
 export class FaultInjector<S extends CoreShape> {
   /** How often each kind of fault occurred. */
-  readonly counts = new Map<FaultKind, number>();
+  readonly counts: Record<string, number> = {};
   readonly #world: World;
   readonly #nodes: readonly CoreNode<S>[];
   readonly #links: Links;
@@ -210,16 +210,14 @@ export class FaultInjector<S extends CoreShape> {
         this.#omit(node);
         return;
       case 'disk full':
-        this.#lasting(
-          'disk has room',
-          node,
-          () => this.#fill(node, true),
-          () => this.#fill(node, false),
-        );
+        node.isDiskFull = true;
+        this.#lasting('disk has room', node, () => {
+          node.isDiskFull = false;
+        });
         return;
       case 'clock jump': {
         const { jumpMax } = this.#faults.clocks;
-        node.clock.jump(outwards(this.#world.choose('clock jumps by', 2 * jumpMax + 1)), this.#world.now);
+        node.clock.jump(drawDeviation(this.#world, 'clock jumps by', jumpMax), this.#world.now);
         return;
       }
     }
@@ -253,10 +251,6 @@ export class FaultInjector<S extends CoreShape> {
     });
   }
 
-  #fill(node: CoreNode<S>, isFull: boolean): void {
-    node.isDiskFull = isFull;
-  }
-
   #omit(node: CoreNode<S>): void {
     const way = this.#world.choose('omission of', 2) === 0 ? 'sends' : 'receives';
     node.steps++;
@@ -268,12 +262,8 @@ export class FaultInjector<S extends CoreShape> {
         else this.#links.omit(other.index, node.index, by);
       }
     };
-    this.#lasting(
-      `no longer omits ${way}`,
-      node,
-      () => cut(1),
-      () => cut(-1),
-    );
+    cut(1);
+    this.#lasting(`no longer omits ${way}`, node, () => cut(-1));
   }
 
   #partition(): void {
@@ -298,9 +288,8 @@ export class FaultInjector<S extends CoreShape> {
     this.#world.at(this.#world.now, new FaultAct(`${kind}: ${names}`, undefined, () => begin(flaps)));
   }
 
-  #lasting(name: string, node: CoreNode<S>, begin: () => void, end: () => void): void {
+  #lasting(name: string, node: CoreNode<S>, end: () => void): void {
     this.#faulty.add(node);
-    begin();
     this.#schedule(name, node.id, () => {
       this.#faulty.delete(node);
       end();
@@ -331,6 +320,6 @@ export class FaultInjector<S extends CoreShape> {
   }
 
   #count(kind: FaultKind): void {
-    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
+    this.counts[kind] = (this.counts[kind] ?? 0) + 1;
   }
 }

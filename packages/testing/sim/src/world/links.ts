@@ -106,12 +106,7 @@ export class Links {
   /** Returns the ordering state of a link, or `undefined` if links are not FIFO. */
   lane(from: number, to: number): Lane | undefined {
     if (!this.#faults.fifo) return undefined;
-    const link = from * this.#size + to;
-    const lane = this.#lanes[link];
-    if (lane !== undefined) return lane;
-    const made: Lane = { late: [], isStalled: false };
-    this.#lanes[link] = made;
-    return made;
+    return (this.#lanes[from * this.#size + to] ??= { late: [], isStalled: false });
   }
 
   /** Chooses the arrival time of a message sent now. */

@@ -2,6 +2,7 @@ import { TimeHeap } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
 import { type Chooser, defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';
+import type { EventDescription } from '../trace.ts';
 import { WorldEvent } from './event-queue.ts';
 import { World } from './world.ts';
 
@@ -23,6 +24,10 @@ class Note extends WorldEvent {
 
   label(): string {
     return this.#name;
+  }
+
+  describe(): EventDescription {
+    return { node: undefined, kind: 'other', text: this.#name };
   }
 
   happen(): void {

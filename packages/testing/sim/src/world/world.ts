@@ -2,14 +2,17 @@
  * Virtual time and the event loop, shared by simulations of cores and of actors. A run processes scheduled events in
  * order and never waits for real time. All nondeterministic decisions go through `World.choose`.
  */
-import { TimeHeap } from '@troupe/protocol';
+import { type Choose, TimeHeap } from '@troupe/protocol';
 import type { Chooser } from '../choices/chooser.ts';
 import { simError } from '../errors.ts';
+import type { RunOutcome } from '../outcome.ts';
 import type { Tracer } from '../trace.ts';
 import type { EventQueue, WorldEvent } from './event-queue.ts';
 
 /** More events than this in one tick are treated as an infinite loop that stalls virtual time. */
 const EVENTS_OF_TICK_MAX = 1_000_000;
+/** The maximum number of alternatives, limited by the generator's 32 bits. */
+const CHOICES_MAX = 2 ** 32;
 
 export class World {
   readonly tracer: Tracer | undefined;
@@ -25,6 +28,8 @@ export class World {
   #span = 0;
   /** The number of events in the current tick. */
   #eventsOfTick = 0;
+  /** The event count when the fault-free phase began. */
+  #eventsUnderFaults: number | undefined;
   readonly #queue: EventQueue;
   readonly #chooser: Chooser;
   #hash = 0x811c9dc5 | 0;
@@ -40,10 +45,31 @@ export class World {
     return (this.#hash >>> 0).toString(16).padStart(8, '0');
   }
 
+  /** The figures that the outcome of every kind of run reports. */
+  get totals(): Pick<RunOutcome, 'events' | 'calmEvents' | 'ticks' | 'hash' | 'operations'> {
+    const { events, now, hash, operations } = this;
+    return { events, calmEvents: events - (this.#eventsUnderFaults ?? events), ticks: now, hash, operations };
+  }
+
   choose(label: string, n: number): number {
     const value = this.#chooser.choose(label, n);
     this.mix(value);
     return value;
+  }
+
+  /** Like `choose`, for test code. An invalid `n` would produce a result such as NaN. @throws TROUPE_SIM_DEFINITION */
+  readonly checkedChoose: Choose = (label, n) => {
+    if (Number.isSafeInteger(n) && n >= 1 && n <= CHOICES_MAX) return this.choose(label, n);
+    throw simError(
+      'TROUPE_SIM_DEFINITION',
+      `Expected the n of choose() to be an integer from 1 to ${CHOICES_MAX}, got ${String(n)}.`,
+    );
+  };
+
+  /** Records the end of the faults in the totals and the trace. Call it before healing them. */
+  markEndOfFaults(): void {
+    this.#eventsUnderFaults = this.events;
+    this.tracer?.open(this.now, { node: undefined, kind: 'fault', text: 'faults end' });
   }
 
   /** Starts the fault-free phase, in which no event can be postponed. */
@@ -86,11 +112,11 @@ export class World {
     event.mustHappen = event.origin === 'node' && (this.now >= this.lateUntil || !event.mayBeLate);
     this.#span++;
     const happens = this.#chooser.begin(event) || event.mustHappen;
-    this.tracer?.begin(this.now, event, happens);
     if (!happens) {
       if (event.origin === 'node') this.#postpone(event);
       return;
     }
+    this.tracer?.open(this.now, event.describe());
     this.events++;
     this.mix(this.now);
     event.happen();

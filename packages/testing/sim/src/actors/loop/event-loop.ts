@@ -8,17 +8,13 @@
  */
 import { promiseHooks } from 'node:v8';
 import { processContext } from '../../guards/process-context.ts';
+import type { SimHost } from '../nodes/sim-host.ts';
 
 export interface Steps {
   /** Runs the next event. Returns `false` when the run is over. */
   step(): boolean;
   /** Called when all work caused by the event has finished. */
   rested(): void;
-}
-
-/** A simulated node. Nodes with the same `thread` share their microtasks. */
-export interface EventOwner {
-  readonly thread: object;
 }
 
 // Capture the originals, because guards replace them during a run.
@@ -33,7 +29,7 @@ export class EventLoop {
   /** Whether an event, or work that it caused, is running. */
   isRunning = false;
   /** The owner of the running event, if it has one. */
-  current: EventOwner | undefined = undefined;
+  current: SimHost | undefined = undefined;
   /** Real work that must finish before the next event. */
   private blockers: (() => Promise<void>)[] = [];
   private tasks: (() => void)[] = [];

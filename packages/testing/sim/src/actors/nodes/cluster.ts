@@ -13,7 +13,7 @@ import { InternalAct } from '../../world/acts.ts';
 import { Buggify } from '../../world/buggify.ts';
 import { WorldEvent } from '../../world/event-queue.ts';
 import { Links } from '../../world/links.ts';
-import { NodeClock, outwards } from '../../world/node-clock.ts';
+import { drawDeviation, NodeClock } from '../../world/node-clock.ts';
 import type { World } from '../../world/world.ts';
 import type { EventLoop } from '../loop/event-loop.ts';
 import type { HostDefect } from './host-defect.ts';
@@ -193,7 +193,8 @@ export class Cluster {
   private newClock(name: string): NodeClock {
     if (this.options.process !== undefined) return this.options.process.clock;
     const { driftPerMillion, offsetMax } = this.options.faults.clocks;
-    return new NodeClock(this.around(`drift ${name}`, driftPerMillion), this.around(`offset ${name}`, offsetMax));
+    const drift = drawDeviation(this.world, `drift ${name}`, driftPerMillion);
+    return new NodeClock(drift, drawDeviation(this.world, `offset ${name}`, offsetMax));
   }
 
   private newLinks(): Links {
@@ -360,9 +361,5 @@ export class Cluster {
     } catch (error) {
       this.onThrown(host, error);
     }
-  }
-
-  private around(label: string, most: number): number {
-    return most === 0 ? 0 : outwards(this.world.choose(label, 2 * most + 1));
   }
 }
