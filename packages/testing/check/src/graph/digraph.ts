@@ -58,24 +58,19 @@ export class DigraphBuilder {
     for (let at = 0; at < this.#used; at += WORDS) offsets[words[at]! + 1]!++;
     for (let node = 0; node < nodes; node++) offsets[node + 1]! += offsets[node]!;
     const next = offsets.slice(0, nodes);
-    const [sources, targets, kinds, labels, places] = Array.from({ length: WORDS }, () => new Int32Array(edges));
+    const sources = new Int32Array(edges);
+    const targets = new Int32Array(edges);
+    const kinds = new Int32Array(edges);
+    const labels = new Int32Array(edges);
+    const places = new Int32Array(edges);
     for (let at = 0; at < this.#used; at += WORDS) {
       const edge = next[words[at]!]!++;
-      sources![edge] = words[at]!;
-      targets![edge] = words[at + 1]!;
-      kinds![edge] = words[at + 2]!;
-      labels![edge] = words[at + 3]!;
-      places![edge] = words[at + 4]!;
+      sources[edge] = words[at]!;
+      targets[edge] = words[at + 1]!;
+      kinds[edge] = words[at + 2]!;
+      labels[edge] = words[at + 3]!;
+      places[edge] = words[at + 4]!;
     }
-    return {
-      nodes,
-      edges,
-      offsets,
-      sources: sources!,
-      targets: targets!,
-      kinds: kinds!,
-      labels: labels!,
-      places: places!,
-    };
+    return { nodes, edges, offsets, sources, targets, kinds, labels, places };
   }
 }

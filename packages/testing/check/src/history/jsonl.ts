@@ -12,9 +12,10 @@
  * The same events may be one JSON array instead, as from `JSON.stringify(recorder.events)`. Its header is optional.
  */
 import { TroupeError } from '@troupe/protocol';
+import { isRecord } from '../models/call.ts';
 import { toJson } from '../show/json.ts';
 import type { History, HistoryEvent } from './history.ts';
-import { jsonObjects } from './json-objects.ts';
+import { type EventText, jsonObjects } from './json-objects.ts';
 import { LINE_END, malformed, recordLine } from './malformed.ts';
 import { HistoryRecorder } from './recorder.ts';
 
@@ -51,31 +52,22 @@ export function writeHistory(events: Iterable<HistoryEvent>): string {
  * @throws TROUPE_HISTORY_MALFORMED with the line number in `data.line`.
  */
 export function readJsonl(text: string): History {
-  if (text.trimStart().startsWith('[')) return readArray(text);
-  const recorder = new HistoryRecorder();
-  let isHeaderDue = true;
-  for (const [index, content] of text.split(LINE_END).entries()) {
-    if (content.trim() === '') continue;
-    const line = index + 1;
-    const value = parseJsonObject(content, line);
-    if (isHeaderDue) readHeader(value, content, line);
-    else recordLine(recorder, readEvent(value, content, line), line);
-    isHeaderDue = false;
-  }
-  if (isHeaderDue) throw malformed(1, `the header ${HEADER}`, 'an empty file');
-  return recorder.history();
-}
-
-function readArray(text: string): History {
+  const isArray = text.trimStart().startsWith('[');
   const recorder = new HistoryRecorder();
   let isFirst = true;
-  for (const { content, line } of jsonObjects(text)) {
+  for (const { content, line } of isArray ? jsonObjects(text) : nonBlankLines(text)) {
     const value = parseJsonObject(content, line);
-    if (isFirst && 'format' in value) readHeader(value, content, line);
+    if (isFirst && (!isArray || 'format' in value)) readHeader(value, content, line);
     else recordLine(recorder, readEvent(value, content, line), line);
     isFirst = false;
   }
+  if (isFirst && !isArray) throw malformed(1, `the header ${HEADER}`, 'an empty file');
   return recorder.history();
+}
+
+function* nonBlankLines(text: string): Generator<EventText> {
+  for (const [index, content] of text.split(LINE_END).entries())
+    if (content.trim() !== '') yield { content, line: index + 1 };
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -129,13 +121,9 @@ function assertJson(value: unknown, line: number, path = ''): void {
   if (value === undefined && path === '') return;
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return;
   if (typeof value === 'number' && Number.isFinite(value) && !Object.is(value, -0)) return;
-  if (typeof value === 'object') {
-    const prototype: unknown = Object.getPrototypeOf(value);
-    if (Array.isArray(value) || prototype === Object.prototype || prototype === null) {
-      for (const [name, part] of Object.entries(value))
-        if (part !== undefined) assertJson(part, line, `${path}.${name}`);
-      return;
-    }
+  if (typeof value === 'object' && (Array.isArray(value) || isRecord(value))) {
+    for (const [name, part] of Object.entries(value)) if (part !== undefined) assertJson(part, line, `${path}.${name}`);
+    return;
   }
   throw new TroupeError(
     'TROUPE_HISTORY_MALFORMED',

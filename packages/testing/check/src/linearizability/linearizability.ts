@@ -9,7 +9,7 @@ import type { History, Operation } from '../history/history.ts';
 import { type Model, objectOf } from '../models/model.ts';
 import type { Verdict } from '../report.ts';
 import { type Budget, type Exhausted, Meter } from './budget.ts';
-import { type Entries, layOut, NONE } from './entries.ts';
+import { layOut, NONE } from './entries.ts';
 import { type Attempt, Search } from './search.ts';
 import { StateSpace } from './state-space.ts';
 
@@ -131,12 +131,7 @@ function searchPartition<State, Input, Output>(
 ): PartitionResult<State, Input, Output> {
   const layout = layOut(operations, model);
   const space = new StateSpace(model, layout.representatives, layout.isReadOnly);
-  // The casts are safe because the search handles only integer ids, never states, inputs or outputs.
-  const result = new Search(
-    layout as Entries<unknown, unknown>,
-    space as unknown as StateSpace<unknown, unknown, unknown>,
-    meter,
-  ).run();
+  const result = new Search(layout, space, meter).run();
   const linearization = ({ order, state }: Attempt): Linearization<State, Input, Output> => ({
     operations: Array.from(order, (number) => layout.operations[number] as Operation<Input, Output>),
     state: space.state(state),

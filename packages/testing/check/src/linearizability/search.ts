@@ -43,9 +43,9 @@ export const ATTEMPTS_MAX = 8;
 const WORD_BITS = 32;
 const FULL_WORD = -1;
 
-export class Search {
-  readonly #layout: Entries<unknown, unknown>;
-  readonly #space: StateSpace<unknown, unknown, unknown>;
+export class Search<State, Input, Output> {
+  readonly #layout: Entries<Input, Output>;
+  readonly #space: StateSpace<State, Input, Output>;
   readonly #meter: Meter;
   readonly #configurations: Configurations;
 
@@ -76,7 +76,7 @@ export class Search {
   #blocked = NONE;
   #attempts: Attempt[] = [];
 
-  constructor(layout: Entries<unknown, unknown>, space: StateSpace<unknown, unknown, unknown>, meter: Meter) {
+  constructor(layout: Entries<Input, Output>, space: StateSpace<State, Input, Output>, meter: Meter) {
     const count = layout.operations.length;
     this.#layout = layout;
     this.#space = space;

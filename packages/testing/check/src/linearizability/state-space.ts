@@ -4,6 +4,7 @@
  */
 import { fingerprint, TroupeError } from '@troupe/protocol';
 import type { Operation } from '../history/history.ts';
+import { isRecord } from '../models/call.ts';
 import { ILLEGAL, type Model } from '../models/model.ts';
 
 export type StateId = number;
@@ -115,8 +116,7 @@ export class StateSpace<State, Input, Output> {
  */
 function freeze(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return true;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (!Array.isArray(value) && prototype !== Object.prototype && prototype !== null) return false;
+  if (!Array.isArray(value) && !isRecord(value)) return false;
   let isWhole = true;
   for (const part of Object.values(value)) if (!freeze(part)) isWhole = false;
   Object.freeze(value);

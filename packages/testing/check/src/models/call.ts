@@ -29,7 +29,7 @@ export function equals(a: unknown, b: unknown): boolean {
   );
 }
 
-function isRecord(value: object): boolean {
+export function isRecord(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   return prototype === Object.prototype || prototype === null;
 }

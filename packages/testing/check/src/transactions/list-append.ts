@@ -97,17 +97,23 @@ export function checkListAppend(
     if (realTime) addRealTimeOrder(log, out);
   });
 
-  const tally = new Tally();
-  for (const anomaly of findObservedAnomalies(log, orders)) tally.add(anomaly);
+  const anomalies: Anomaly[] = [];
+  const counts: Partial<Record<AnomalyName, number>> = {};
+  const tally = (anomaly: Anomaly): void => {
+    const count = (counts[anomaly.name] ?? 0) + 1;
+    counts[anomaly.name] = count;
+    if (count <= ANOMALIES_PER_NAME_MAX) anomalies.push(anomaly);
+  };
+  for (const anomaly of findObservedAnomalies(log, orders)) tally(anomaly);
   for (const order of [0, ...(sessions ? [PROCESS] : []), ...(realTime ? [PROCESS | REALTIME] : [])]) {
     for (const cycle of findCycles(graph, order)) {
       const name = nameOf(cycle, graph, order);
-      if (name !== undefined) tally.add(cycleAnomaly(log, orders, graph, cycle, name));
+      if (name !== undefined) tally(cycleAnomaly(log, orders, graph, cycle, name));
     }
   }
-  const ruledOut = levelsRuledOut(tally.names());
+  const ruledOut = levelsRuledOut(anomalies.map(({ name }) => name));
   const verdict = ruledOut.includes(level) ? 'illegal' : complete ? 'ok' : 'unknown';
-  return { verdict, level, anomalies: tally.reported, counts: tally.counts(), ruledOut };
+  return { verdict, level, anomalies, counts, ruledOut };
 }
 
 /** Returns undefined if the cycle has no edge of the strongest order, because an earlier pass has already found it. */
@@ -136,25 +142,6 @@ function cycleAnomaly(
   ];
   const because = [...reported.map((step) => step.because), ...(left > 0 ? [`and ${left} more`] : [])];
   return { name, transactions, explanation: `${names.join(' → ')}: ${because.join('; ')}`, cycle };
-}
-
-class Tally {
-  readonly reported: Anomaly[] = [];
-  readonly #counts = new Map<AnomalyName, number>();
-
-  add(anomaly: Anomaly): void {
-    const count = (this.#counts.get(anomaly.name) ?? 0) + 1;
-    this.#counts.set(anomaly.name, count);
-    if (count <= ANOMALIES_PER_NAME_MAX) this.reported.push(anomaly);
-  }
-
-  names(): Iterable<AnomalyName> {
-    return this.#counts.keys();
-  }
-
-  counts(): Partial<Record<AnomalyName, number>> {
-    return Object.fromEntries(this.#counts);
-  }
 }
 
 /** Returns the isolation levels that a result does not rule out, weakest first. */
