@@ -1,6 +1,6 @@
 /** Runs the models of entities, queues and workflows on one store, which is restarted, inspected and moved. */
 import { inspect, preflight, type StartOptions, start } from '@troupe/durable';
-import type { EntityStore, StoreSource } from '@troupe/entity';
+import type { StoreSource } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
@@ -39,7 +39,7 @@ export class DurableModel implements Model<Durable> {
   #origin = 0;
 
   constructor(run: Run, parts: readonly Part[], database?: Database) {
-    this.steps = database ? 40 : (parts[0]?.steps ?? 60);
+    this.steps = database ? 40 : 60;
     this.#run = run;
     this.#parts = parts;
     this.#database = database;
@@ -70,13 +70,11 @@ export class DurableModel implements Model<Durable> {
     }
     const activeMax = run.pick('active entities', [1_000, 1_000, 2]);
     const options = { ...definitions, ...this.#placement, activeMax };
-    for (const part of this.#parts) Object.assign(options, part.startOptions?.());
     // A service that has closed leaves nothing behind in its system.
     if (run.oneIn(4, 'closed first')) await (await start(system, options)).close();
     const app = await start(system, options);
     const transact = this.#kind === 'postgres' ? this.#database?.transact : undefined;
-    const store = this.#kind === 'custom' ? this.#custom : undefined;
-    return { system, app, store, now, transact, settle: () => sleep(SETTLE_TICKS) };
+    return { system, app, now, transact, settle: () => sleep(SETTLE_TICKS) };
   }
 
   async step(): Promise<void> {
@@ -129,10 +127,7 @@ export class DurableModel implements Model<Durable> {
   }
 
   get #placement(): Pick<StartOptions, 'storage' | 'nodes'> {
-    if (this.#kind === 'custom')
-      return {
-        storage: this.#parts.reduce<EntityStore>((store, part) => part.wrapStore?.(store) ?? store, this.#custom),
-      };
+    if (this.#kind === 'custom') return { storage: this.#custom };
     const storage = {
       ...(this.#source ?? { directory: this.#name }),
       ...(this.#restore && { restore: this.#restore }),

@@ -22,8 +22,6 @@ export type Transaction = TransactionalEnqueueOptions['transaction'];
 export interface Durable {
   readonly system: System;
   readonly app: DurableApp;
-  /** The custom store, without the parts' wrappers. It is absent if the store is of another kind. */
-  readonly store: EntityStore | undefined;
   now(): number;
   /** Waits for the messages, jobs and steps that are in progress. */
   settle(): Promise<void>;
@@ -38,12 +36,6 @@ export interface Part {
   readonly expectedLogs: RegExp;
   /** The operations by label, each with its relative frequency. */
   readonly operations: Readonly<Record<string, readonly [weight: number, Operation]>>;
-  /** The number of operations in a run that has no other part. @default 60 */
-  readonly steps?: number;
-  /** Returns further options for each start of the service. */
-  startOptions?(): Partial<StartOptions>;
-  /** Wraps the custom store at each start, to observe, delay or fail its calls. */
-  wrapStore?(store: EntityStore): EntityStore;
   /** Applies the timers of a round. */
   onRound(middle: number): void;
   onRestart?(): void;

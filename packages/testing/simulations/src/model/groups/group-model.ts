@@ -213,7 +213,7 @@ export class GroupModel implements Model<Member> {
     await run.halt([process]);
     run.note('a store is lost');
     if (this.#isCluster) run.world.disk(member).wipe();
-    else this.#lost = this.#subject.foldersOf(member);
+    else this.#lost = this.#subject.foldersOf?.(member) ?? [member];
     const isInvited = this.#isCluster && changesMembers && run.oneIn(2, 'invited');
     this.#joins = replacement === 'join' && !isInvited;
     this.#absent = member;

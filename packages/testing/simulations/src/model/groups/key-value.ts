@@ -42,10 +42,6 @@ export class KeyValueSubject implements Subject<Handle> {
     this.replacement = this.#isRaft ? 'join' : 'none';
   }
 
-  foldersOf(member: string): string[] {
-    return [member];
-  }
-
   start(system: System, placement: Placement): Promise<Handle> {
     // A simulated host has no memory gauge.
     Object.assign(system.kernel.host, { memory: () => (this.#isFull ? FULL : undefined) });

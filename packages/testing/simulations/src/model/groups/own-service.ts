@@ -58,10 +58,6 @@ export class OwnServiceSubject implements Subject<Handle> {
     this.#run = run;
   }
 
-  foldersOf(member: string): string[] {
-    return [member];
-  }
-
   start(system: System, placement: Placement): Promise<Handle> {
     return Mirrors.start(system, placement);
   }

@@ -18,8 +18,8 @@ export interface Subject<Handle extends GroupHandle = GroupHandle> {
   readonly toleratesLoss: boolean;
   /** Whether the group is degraded while it has fewer members than `processes` lists. */
   readonly needsListedSize?: boolean;
-  /** Returns the folders of a member in the service's directory. */
-  foldersOf(member: string): string[];
+  /** Returns the folders of a member in the service's directory. @default the folder with the member's name */
+  foldersOf?(member: string): string[];
   start(system: System, placement: Placement): Promise<Handle>;
   /** Starts a group whose other members have lost the folder `raft`. */
   recover?(system: System, placement: Placement, survivor: string): Promise<Handle>;
