@@ -3,7 +3,7 @@ import type { System } from '@troupe/actors';
 import { currentProcess } from '@troupe/actors/host';
 import { type DurableApp, type StartOptions, start } from '@troupe/durable';
 import { nats } from '@troupe/nats';
-import type { ProcessMain, ProcessWorld, SimulatedProcess } from '@troupe/sim';
+import type { ProcessWorld, SimulatedProcess } from '@troupe/sim';
 import { DEFAULTS_CHANGE } from '@troupe/sim/internal';
 import { type CreateOptions, createSystem } from '@troupe/threads';
 import { compute, type Definitions, definitionsOf, incarnations } from './definitions.ts';
@@ -27,20 +27,15 @@ export interface Backend {
   storage(process: SimulatedProcess<Run>): StartOptions['storage'];
 }
 
-export const mainOn =
-  (backend: Backend): ProcessMain<Application, Run> =>
-  (process) =>
-    startOn(backend, process);
-
-export const main = mainOn({
+const DEFAULT_BACKEND: Backend = {
   cluster: (member) => nats({ ...member, servers: 'broker:4222' }),
   storage(process) {
     const { topology, store } = process.observed;
     return topology === 'one process with a directory' ? { directory: 'data' } : store.linkFrom(process);
   },
-});
+};
 
-async function startOn(backend: Backend, process: SimulatedProcess<Run>): Promise<Application> {
+export async function main(process: SimulatedProcess<Run>, backend = DEFAULT_BACKEND): Promise<Application> {
   const { name, observed: run } = process;
   const host = run.hosts.get(name) as Host;
   const { role, workers, version, lacks } = host;

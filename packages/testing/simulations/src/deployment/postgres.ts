@@ -4,7 +4,7 @@ import { currentProcess } from '@troupe/actors/host';
 import { postgres } from '@troupe/postgres';
 import { type SimulatedProcess, simulatedPostgres } from '@troupe/sim';
 import pg from 'pg';
-import { type Backend, mainOn, type World } from './application.ts';
+import { type Backend, main, type World } from './application.ts';
 import { attempt } from './calls.ts';
 import { acknowledge, burst, newWork, OPERATIONS } from './clients.ts';
 import type { Run, Variation } from './run.ts';
@@ -105,13 +105,13 @@ async function enqueueInTransactions(world: World, client: string): Promise<void
 
 export async function onPostgres(name: string, variation: Variation): Promise<DeploymentSimulation> {
   const simulation = deploymentOf(name, variation, variation.isPlanned === true ? [COMMITTED] : CONDITIONS);
-  const main = mainOn(BACKEND);
+  const host = (process: SimulatedProcess<Run>) => main(process, BACKEND);
   return {
     ...simulation,
     // The processes need time to start between two faults.
     faults: { processes: { gapMax: 8_000, lengthMax: 2_000 }, connections: { stallMax: 500 } },
     nodeApis: 'simulate',
-    processes: { a: main, b: main, [SERVER]: (await simulatedPostgres()) as never },
+    processes: { a: host, b: host, [SERVER]: (await simulatedPostgres()) as never },
     shape: ({ hosts }) => [...hosts.keys(), SERVER],
     run(world) {
       worlds.set(world.observed, world);

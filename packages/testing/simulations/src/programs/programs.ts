@@ -6,7 +6,7 @@
 import { currentProcess } from '@troupe/actors/host';
 import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
-import type { ProcessSimulation, ProcessWorld, SimulatedProcess } from '@troupe/sim';
+import type { ProcessWorld, SimulatedProcess } from '@troupe/sim';
 import { callAndCrash } from '@troupe/sim/internal';
 import { createSystem } from '@troupe/threads';
 import { type RunInfo, start, type Workflows } from '@troupe/workflow';
@@ -120,10 +120,8 @@ async function settle(world: World): Promise<RunInfo[]> {
   }
 }
 
-const simulation: ProcessSimulation<Record<string, Workflows>, Observer> = withLogCheck<
-  Record<string, Workflows>,
-  Observer
->({
+/** The simulation that `troupe sim workflow:programs` runs. */
+export default withLogCheck<Record<string, Workflows>, Observer>({
   name: 'workflow:programs',
   nodeApis: 'reject',
   variesThresholds: true,
@@ -144,6 +142,3 @@ const simulation: ProcessSimulation<Record<string, Workflows>, Observer> = withL
   },
   sometimes: Object.fromEntries(CONDITIONS.map((name) => [name, ({ observed }) => observed.reached.has(name)])),
 });
-
-/** The simulation that `troupe sim workflow:programs` runs. */
-export default simulation;

@@ -1,13 +1,11 @@
 /** Destroys the disk of one process during the faults. The process returns with `storage.join` and replaces its members. */
-import type { ProcessWorld } from '@troupe/sim';
-import type { Application } from './application.ts';
-import type { Run } from './run.ts';
+import type { World } from './clients.ts';
 
 export const REPLACED = 'a member is replaced after a disk loss';
 
 const DELAY_MAX = 3_000;
 
-export async function loseDisk(world: ProcessWorld<Record<string, Application>, Run>): Promise<void> {
+export async function loseDisk(world: World): Promise<void> {
   const run = world.observed;
   if (!run.workloads.every(({ canJoin }) => canJoin === true) || world.choose('disk loss', 2) === 0) return;
   // A group can replace a member only after all its founders have created their stores.

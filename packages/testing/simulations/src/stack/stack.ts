@@ -3,13 +3,12 @@
  * Each seed runs one or two services. The properties are the promises of the manual, checked against what the
  * clients saw.
  */
-import type { ProcessSimulation } from '@troupe/sim';
 import { whenAllHealthy } from '../health-reports.ts';
 import { withLogCheck } from '../log-watch.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
 import { loseDisk, REPLACED } from './disk-loss.ts';
-import { focusOnEach } from './focus.ts';
+import { focusOnEach, type ServiceSimulation } from './focus.ts';
 import { loseMemberWhenHealthy, SURVIVED } from './member-loss.ts';
 import { MISTAKE_CONDITIONS, MistakenOperator } from './mistakes.ts';
 import { propertiesOf } from './properties.ts';
@@ -22,7 +21,7 @@ const SAFETY_TICKS = 6_000;
 const LARGE_SIZE = 5;
 
 /** Returns the simulation for a choice of services. */
-export function stackOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
+export function stackOf(workloads: readonly Workload[]): ServiceSimulation {
   return withLogCheck<Record<string, Application>, Run>({
     name: 'stack',
     nodeApis: 'reject',

@@ -2,12 +2,12 @@
  * Simulates the durable services in one process without a cluster, with the clients and properties of `stack`. Members
  * run on threads, or a service has one local store. In some runs, an operator changes the members or restores a backup.
  */
-import { NO_BROKER_FAULTS, type ProcessSimulation } from '@troupe/sim';
+import { NO_BROKER_FAULTS } from '@troupe/sim';
 import { whenAllHealthy } from '../health-reports.ts';
 import { withLogCheck } from '../log-watch.ts';
 import { type Application, main } from './application.ts';
 import { Clients, type World } from './clients.ts';
-import { focusOnEach } from './focus.ts';
+import { focusOnEach, type ServiceSimulation } from './focus.ts';
 import { findTornBackup } from './online-backup.ts';
 import { propertiesOf } from './properties.ts';
 import { Run } from './run.ts';
@@ -20,7 +20,7 @@ const BACKED_UP = 'a backup is taken during traffic';
 const RESTORED = 'a backup is restored during the faults';
 
 /** Returns the simulation for a choice of services. */
-export function standaloneOf(workloads: readonly Workload[]): ProcessSimulation<Record<string, Application>, Run> {
+export function standaloneOf(workloads: readonly Workload[]): ServiceSimulation {
   return withLogCheck<Record<string, Application>, Run>({
     name: 'standalone',
     nodeApis: 'reject',

@@ -52,6 +52,12 @@ export function defineWorkload<Handle, Operations, History>(workload: Workload<H
   return workload as unknown as Workload;
 }
 
+/** Returns `true` if a promise holds for every item, or else the first item that breaks it, as JSON. */
+export function firstWrong<T>(items: readonly T[], holds: (item: T) => boolean): true | string {
+  const wrong = items.find((item) => !holds(item));
+  return wrong === undefined || JSON.stringify(wrong);
+}
+
 /** The processes of a service that tolerates one crash. */
 export const THREE = ['a', 'b', 'c'] as const;
 

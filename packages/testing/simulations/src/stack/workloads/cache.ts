@@ -5,7 +5,7 @@
 import * as cache from '@troupe/cache';
 import { CallHistory } from '../call-history.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
-import { type Caller, type Client, defineWorkload, type Result, THREE } from '../workload.ts';
+import { type Caller, type Client, defineWorkload, firstWrong, type Result, THREE } from '../workload.ts';
 import { lossyCache } from './cache-model.ts';
 
 const ENTRIES_MAX = 45;
@@ -174,21 +174,15 @@ export const cacheWorkload = defineWorkload({
   finish,
   promises: {
     'calls are linearizable, except that entries may be lost': (history) => history.isLinearizable(lossyCache),
-    'an expired entry is never returned': ({ reads, expiring }) => {
-      const late = reads.find(
-        ({ found, startedAt }) => startedAt > (expiring.get(found ?? -1) ?? Infinity) + DRIFT * TTL,
-      );
-      return late === undefined || JSON.stringify(late);
-    },
-    'a near cache is stale for at most near.ttl': ({ nearReads, nearWrites }) => {
-      const stale = nearReads.find(({ key, found, startedAt }) => {
+    'an expired entry is never returned': ({ reads, expiring }) =>
+      firstWrong(reads, ({ found, startedAt }) => startedAt <= (expiring.get(found ?? -1) ?? Infinity) + DRIFT * TTL),
+    'a near cache is stale for at most near.ttl': ({ nearReads, nearWrites }) =>
+      firstWrong(nearReads, ({ key, found, startedAt }) => {
         const replacing = nearWrites.find((write) => write.key === key && write.id > (found ?? Infinity));
         // A write with an unknown outcome may apply after later ones.
         const wasAcknowledged = nearWrites.some(({ id }) => id === found);
-        return wasAcknowledged && startedAt > (replacing?.completedAt ?? Infinity) + DRIFT * NEAR_TTL;
-      });
-      return stale === undefined || JSON.stringify(stale);
-    },
+        return !wasAcknowledged || startedAt <= (replacing?.completedAt ?? Infinity) + DRIFT * NEAR_TTL;
+      }),
     'a revoked load is not stored': ({ storedRevokedLoads: [key] }) => key === undefined || `${key} was stored`,
     ...Object.fromEntries(
       [KEEPS, EVICTS, ONCE].map((name) => [name, ({ wrong }: CacheHistory) => wrong.get(name) ?? true]),

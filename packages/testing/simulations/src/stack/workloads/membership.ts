@@ -1,6 +1,6 @@
 /** Membership across processes. All three compete for one role, and only a majority serves. */
 import * as membership from '@troupe/membership/service';
-import { type Caller, defineWorkload, THREE } from '../workload.ts';
+import { type Caller, defineWorkload, firstWrong, THREE } from '../workload.ts';
 
 const ROLE = 'scheduler';
 
@@ -44,11 +44,6 @@ function follow(handle: membership.Membership): membership.Membership {
   });
   followers.set(handle, () => summary);
   return handle;
-}
-
-function firstWrong(views: readonly Seen[], holds: (view: Seen) => boolean): true | string {
-  const wrong = views.find((view) => !holds(view));
-  return wrong === undefined || JSON.stringify(wrong);
 }
 
 export const membershipWorkload = defineWorkload({

@@ -2,14 +2,7 @@
 import * as pbft from '@troupe/pbft/service';
 import { defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
-import {
-  finishStore,
-  operateStore,
-  STORE_CONDITIONS,
-  StoreHistory,
-  storeOperations,
-  storePromises,
-} from './replicated-store.ts';
+import { storeWorkload } from './replicated-store.ts';
 
 export const PbftStore = pbft.definePbft(import.meta, 'PbftStore', pbft.keyValue(), {
   pbft: { chunkBytes: 32 * 1024 },
@@ -19,10 +12,10 @@ const REPLICAS = [...THREE, 'd'];
 const open = (group: pbft.KeyValueHandle) => ({ group, store: new pbft.KeyValueStore(group) });
 
 export const pbftWorkload = defineWorkload({
+  ...storeWorkload,
   name: 'pbft',
   processes: REPLICAS,
   repairsOlderCopy: true,
-  probe: ['put', ['probe', 0]],
   prepare(settings) {
     settings.keys ??= pbft.generateKeys({ nodes: REPLICAS });
   },
@@ -34,10 +27,4 @@ export const pbftWorkload = defineWorkload({
     ),
   attach: async (ctx, { keys, authentication }) =>
     open(await pbft.attach(ctx, { machine: PbftStore, keys: keys as pbft.KeySet, authentication })),
-  operations: storeOperations,
-  history: () => new StoreHistory(),
-  operate: operateStore,
-  finish: finishStore,
-  promises: storePromises,
-  sometimes: STORE_CONDITIONS,
 });

@@ -3,14 +3,7 @@ import * as raft from '@troupe/raft/service';
 import { changeMembers } from '../administration.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
 import * as other from './other-machines.ts';
-import {
-  finishStore,
-  operateStore,
-  STORE_CONDITIONS,
-  StoreHistory,
-  storeOperations,
-  storePromises,
-} from './replicated-store.ts';
+import { finishStore, operateStore, storeWorkload } from './replicated-store.ts';
 
 /** Keeps so little of its log that a member that was down needs a snapshot, in several chunks. */
 export const RaftStore = raft.defineRaft(import.meta, 'RaftStore', raft.keyValue(), {
@@ -21,10 +14,10 @@ const open = (group: raft.KeyValueHandle) => ({ group, store: new raft.KeyValueS
 type RaftCaller = Caller<ReturnType<typeof open>>;
 
 export const raftWorkload = defineWorkload({
+  ...storeWorkload,
   name: 'raft',
   processes: THREE,
   hasAnySize: true,
-  probe: ['put', ['probe', 0]],
   canJoin: true,
   // The call names one member, which may be the one that restarts.
   plannedErrors: ['snapshot TROUPE_NODE_DOWN'],
@@ -33,7 +26,7 @@ export const raftWorkload = defineWorkload({
     open(await raft.start(system, { machine: other.RaftStore, ...placement })),
   attach: async (ctx) => open(await raft.attach(ctx, { machine: RaftStore })),
   operations: {
-    ...storeOperations,
+    ...storeWorkload.operations,
     changeMembers: (caller: RaftCaller, _: null) => changeMembers({ ...caller, handle: caller.handle.group }, null),
     transfer: async ({ handle, options }: RaftCaller, to: string) =>
       void (await handle.group.transferLeadership(to, options)),
@@ -43,7 +36,6 @@ export const raftWorkload = defineWorkload({
     hasApplied: async ({ handle, options }: RaftCaller, [node, revision]: [string, number]) =>
       (await handle.store.range({ prefix: 'last' }, { ...options, consistency: 'stale', node })).revision >= revision,
   },
-  history: () => new StoreHistory(),
   async operate(client, history) {
     const choice = client.choose('administration', 50);
     if (choice < 48) return await operateStore(client, history);
@@ -55,6 +47,5 @@ export const raftWorkload = defineWorkload({
     await finishStore(client, history);
     for (const member of client.processes) await client.until('hasApplied', [member, history.revision], (has) => has);
   },
-  promises: storePromises,
-  sometimes: [...STORE_CONDITIONS, 'a watch reports changes', 'leadership is transferred'],
+  sometimes: [...storeWorkload.sometimes, 'a watch reports changes', 'leadership is transferred'],
 });

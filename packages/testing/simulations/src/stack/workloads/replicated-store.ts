@@ -16,20 +16,8 @@ import {
   transactionOperations,
 } from './store-transactions.ts';
 
-type Methods =
-  | 'put'
-  | 'get'
-  | 'delete'
-  | 'deleteRange'
-  | 'compareAndSet'
-  | 'range'
-  | 'watch'
-  | 'holdLease'
-  | 'grantLease'
-  | 'renewLease'
-  | 'revokeLease';
 type StoreCaller = Caller<{
-  readonly store: Pick<KeyValueStore, Methods>;
+  readonly store: Omit<KeyValueStore, 'handle'>;
   readonly group: Durable & { status(options: { timeout: number }): Promise<ReadonlyMap<string, unknown>> };
 }>;
 type Change = readonly [revision: number, key: string, id: number | null];
@@ -40,7 +28,7 @@ const LEASE = 500;
 const backUpGroup = (caller: StoreCaller, file: string) => backup({ ...caller, handle: caller.handle.group }, file);
 
 /** The operations on a store. */
-export const storeOperations = {
+const storeOperations = {
   ...transactionOperations,
   backup: backUpGroup,
   ...onlineBackupOperations(backUpGroup, {
@@ -157,11 +145,8 @@ export async function finishStore(client: StoreClient, history: StoreHistory): P
   client.reach('a history is checked');
 }
 
-/** The conditions that the seeds of every store reach. */
-export const STORE_CONDITIONS = ['a history is checked', SEVERAL_KEYS];
-
 /** The promises of a store. */
-export const storePromises = {
+const storePromises = {
   'the store is linearizable': (history: StoreHistory) => history.isLinearizable(keyValue()),
   'transactions are strictly serializable': ({ transactions }: StoreHistory) => isStrictlySerializable(transactions),
   'a watch yields the changes of a transaction together': ({ transactions }: StoreHistory) =>
@@ -183,4 +168,15 @@ export const storePromises = {
     const wrong = watches.find(({ after, revisions }) => revisions.some((each, index) => each !== after + index + 1));
     return wrong === undefined || `a watch after ${wrong.after} yielded ${wrong.revisions.join(', ')}`;
   },
+};
+
+/** The common parts of the workloads. The seeds of every store reach the `sometimes` conditions. */
+export const storeWorkload = {
+  probe: ['put', ['probe', 0]] as const,
+  operations: storeOperations,
+  history: () => new StoreHistory(),
+  operate: operateStore,
+  finish: finishStore,
+  promises: storePromises,
+  sometimes: ['a history is checked', SEVERAL_KEYS],
 };

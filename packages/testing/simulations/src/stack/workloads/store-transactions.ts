@@ -6,7 +6,7 @@ import { keyFor } from '../values.ts';
 import type { Caller, Client } from '../workload.ts';
 
 type StoreCaller = Caller<{ readonly store: Pick<KeyValueStore, 'transaction' | 'watchBatches'> }>;
-type Step = readonly [f: 'append', key: string, id: number] | readonly [f: 'r', key: string, ids: unknown];
+export type Step = readonly [f: 'append', key: string, id: number] | readonly [f: 'r', key: string, ids: unknown];
 
 const KEYS = 4;
 const ATTEMPTS = 3;
@@ -104,7 +104,7 @@ export async function finishTransactions(client: StoreClient, history: Transacti
   }
 }
 
-export function isStrictlySerializable(history: TransactionHistory): true | string {
+export function isStrictlySerializable(history: CallHistory): true | string {
   const { verdict, anomalies } = checkListAppend(transactionsOf(history.history()), { level: 'strict-serializable' });
   return verdict === 'ok' || `${verdict}: ${anomalies[0]?.name}: ${anomalies[0]?.explanation}`;
 }

@@ -1,15 +1,14 @@
 /** Transactions that read and append to lists in two Raft groups. */
-import { checkListAppend, transactionsOf } from '@troupe/check';
 import * as transactions from '@troupe/commit/transactions';
 import { backup, changeMembers } from '../administration.ts';
 import { CallHistory } from '../call-history.ts';
 import { idOf, keyFor, valueFor } from '../values.ts';
 import { type Caller, defineWorkload, THREE } from '../workload.ts';
+import { isStrictlySerializable, SEVERAL_KEYS, type Step } from './store-transactions.ts';
 
 const GROUPS = 2;
 const KEYS = 6;
 
-type Step = readonly [f: 'append', key: string, id: number] | readonly [f: 'r', key: string, ids: unknown];
 type StoreCaller = Caller<transactions.TransactionalStore>;
 
 export const transactionWorkload = defineWorkload({
@@ -47,7 +46,7 @@ export const transactionWorkload = defineWorkload({
     });
     const result = await history.add(client.id, { f: 'txn', value: steps }, () => client.call('transact', steps));
     const written = new Set(steps.flatMap(([f, key]) => (f === 'append' ? [key] : [])));
-    return result.type === 'ok' && written.size > 1 && client.reach('a transaction writes several keys');
+    return result.type === 'ok' && written.size > 1 && client.reach(SEVERAL_KEYS);
   },
   async finish(client, history) {
     const keys = [...history.keys];
@@ -56,13 +55,6 @@ export const transactionWorkload = defineWorkload({
       await history.addFinal(client.id, { f: 'txn', value: steps }, () => client.until('transact', steps));
     }
   },
-  promises: {
-    'transactions are strictly serializable': (history) => {
-      const { verdict, anomalies } = checkListAppend(transactionsOf(history.history()), {
-        level: 'strict-serializable',
-      });
-      return verdict === 'ok' || `${verdict}: ${anomalies[0]?.name}: ${anomalies[0]?.explanation}`;
-    },
-  },
-  sometimes: ['a transaction writes several keys'],
+  promises: { 'transactions are strictly serializable': isStrictlySerializable },
+  sometimes: [SEVERAL_KEYS],
 });

@@ -2,7 +2,7 @@
 import * as workflow from '@troupe/workflow';
 import { backup, changeMembers } from '../administration.ts';
 import { valueFor } from '../values.ts';
-import { type Caller, defineWorkload, type Result, THREE } from '../workload.ts';
+import { type Caller, defineWorkload, firstWrong, type Result, THREE } from '../workload.ts';
 import { Delivery, PARCEL_MISSING } from './workflow-definitions.ts';
 
 /** Further starts repeat these runs. */
@@ -59,10 +59,7 @@ const isAcknowledged = ({ calls }: History, name: string, id: number): boolean =
   );
 
 function ofEachRun(holds: (run: History['runs'][number], history: History) => boolean) {
-  return (history: History): true | string => {
-    const wrong = history.runs.find((run) => !holds(run, history));
-    return wrong === undefined || JSON.stringify(wrong);
-  };
+  return (history: History): true | string => firstWrong(history.runs, (run) => holds(run, history));
 }
 
 export const workflowWorkload = defineWorkload({
