@@ -4,6 +4,7 @@
  */
 
 import type { AnyShape, NodeId, RequestId } from '@troupe/protocol';
+import { schedulerOf } from '@troupe/replication/sim';
 import type { ClientWorld } from '@troupe/sim';
 import type { LockScheduler } from '../index.ts';
 
@@ -30,18 +31,11 @@ export class Process implements ClientWorld<AnyShape> {
     this.#rate = 1 + (([0, -1, 1][world.choose('client drift', 3)] as number) * DRIFT_PER_MILLION) / 1e6;
     this.#delayMax = [1, 5, 25][world.choose('client delay', 3)] as number;
     this.#isLossy = world.choose('client loses messages', 2) === 1;
+    const { choose, after } = schedulerOf(this);
     this.scheduler = {
       now: () => world.now * this.#rate,
-      choose: (label, n) => world.choose(label, n),
-      after: (delay, fire) => {
-        let isCancelled = false;
-        this.after(Math.max(0, Math.ceil(delay / this.#rate)), () => {
-          if (!isCancelled) fire();
-        });
-        return () => {
-          isCancelled = true;
-        };
-      },
+      choose,
+      after: (delay, fire) => after(Math.max(0, delay / this.#rate), fire),
     };
     this.#planOutage();
   }

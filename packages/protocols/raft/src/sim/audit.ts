@@ -89,7 +89,7 @@ export class LogAudit {
       isUp && id !== node && !state.volatile.isLeaderRecent ? [id] : [],
     );
     const configuration = volatile.configurations.at(-1)?.configuration;
-    if (configuration && isQuorum(configuration.voters, configuration.outgoing, (voter) => free.includes(voter)))
+    if (configuration && isQuorum(configuration, (voter) => free.includes(voter)))
       this.#break(
         'a lease keeps others from office',
         `${node} answers by its lease of term ${term}, and ${free.join(', ')} are free to vote`,

@@ -1,14 +1,11 @@
 /** Which configuration is in force, and which may follow it, according to the papers and independently of the core. */
 import type { NodeId } from '@troupe/protocol';
-import type { Configuration, Entry, RaftState } from '../index.ts';
+import type { Configuration, RaftState } from '../index.ts';
 
 /** Returns the last configuration in the log, committed or not. */
 export function configurationInLog({ durable, volatile, bootstrap }: RaftState): Configuration {
-  const { entries } = durable.log;
-  for (let at = entries.length - 1; at >= 0; at--) {
-    const entry = entries[at] as Entry;
-    if (entry.kind === 'configuration') return entry.data;
-  }
+  const entry = durable.log.entries.findLast((each) => each.kind === 'configuration');
+  if (entry !== undefined) return entry.data;
   return durable.snapshot?.configuration ?? volatile.configurations[0]?.configuration ?? bootstrap;
 }
 

@@ -1,6 +1,6 @@
 /** Runs the shipped Raft client in the simulator. Only the transport and the clock are simulated: one tick is one millisecond. */
 import type { NodeId } from '@troupe/protocol';
-import type { Scheduler } from '@troupe/service-kit';
+import { ask, schedulerOf } from '@troupe/replication/sim';
 import type { ClientWorld } from '@troupe/sim';
 import type { Raft, RaftRequest } from '../index.ts';
 import { type Outcome, RaftGroup } from '../service/client/index.ts';
@@ -35,31 +35,9 @@ export class Connection extends RaftGroup {
   }
 
   protected transmit(to: NodeId, request: RaftRequest, timeout: number, done: (outcome: Outcome) => void): void {
-    let isOver = false;
-    const finish = (outcome: Outcome): void => {
-      if (isOver) return;
-      isOver = true;
-      done(outcome);
-    };
-    const id = this.#world.request(to, request, (reply) => finish({ kind: 'replied', reply }));
-    if (id === undefined) this.#world.after(1, () => finish(UNREACHED));
-    else this.#world.after(Math.min(timeout, CONNECTION_TICKS), () => finish(UNANSWERED));
+    ask(this.#world, to, request, Math.min(timeout, CONNECTION_TICKS), (outcome) => {
+      if (outcome.kind === 'replied') done(outcome);
+      else done(outcome.kind === 'unreached' ? UNREACHED : UNANSWERED);
+    });
   }
-}
-
-function schedulerOf(world: ClientWorld<Raft>): Scheduler {
-  return {
-    now: () => world.now,
-    after(delay, fire) {
-      let isCancelled = false;
-      world.after(Math.ceil(delay), () => {
-        if (!isCancelled) fire();
-      });
-      return () => {
-        isCancelled = true;
-      };
-    },
-    soon: (run) => world.after(0, run),
-    choose: (label, n) => world.choose(label, n),
-  };
 }

@@ -7,8 +7,8 @@ import type { Configuration, Raft } from '../index.ts';
 type Nodes = readonly NodeView<Raft>[];
 
 /** Whether a quorum has voted for `id` in `term`, or has since moved to a later term. */
-export function hasVotes({ voters, outgoing }: Configuration, id: NodeId, term: number, nodes: Nodes): boolean {
-  return isQuorum(voters, outgoing, (voter) => {
+export function hasVotes(configuration: Configuration, id: NodeId, term: number, nodes: Nodes): boolean {
+  return isQuorum(configuration, (voter) => {
     const durable = durableOf(voter, nodes);
     return durable !== undefined && (durable.term > term || (durable.term === term && durable.vote === id));
   });
@@ -16,16 +16,13 @@ export function hasVotes({ voters, outgoing }: Configuration, id: NodeId, term: 
 
 /** Whether a quorum has the entry on disk. Witnesses count only if `withWitnesses` is set. */
 export function isOnDisks(
-  { voters, outgoing, witnesses }: Configuration,
+  configuration: Configuration,
   { index, term }: { readonly index: number; readonly term: number | undefined },
   nodes: Nodes,
   withWitnesses = true,
 ): boolean {
-  return isQuorum(
-    voters,
-    outgoing,
-    (voter) => (withWitnesses || !witnesses.includes(voter)) && hasDurably(durableOf(voter, nodes), index, term),
-  );
+  const counts = (voter: NodeId): boolean => withWitnesses || !configuration.witnesses.includes(voter);
+  return isQuorum(configuration, (voter) => counts(voter) && hasDurably(durableOf(voter, nodes), index, term));
 }
 
 /** Whether the entry, or a log snapshot that covers it, is durable. */
@@ -40,10 +37,6 @@ export function durableOf(id: NodeId, nodes: Nodes): Raft['Durable'] | undefined
   return nodes.find((node) => node.id === id)?.durable;
 }
 
-export function isQuorum(
-  voters: readonly NodeId[],
-  outgoing: readonly NodeId[],
-  counts: (voter: NodeId) => boolean,
-): boolean {
+export function isQuorum({ voters, outgoing }: Configuration, counts: (voter: NodeId) => boolean): boolean {
   return jointCommittedIndex(voters, outgoing, (voter) => (counts(voter) ? 1 : 0)) >= 1;
 }

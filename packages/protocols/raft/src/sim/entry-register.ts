@@ -17,11 +17,7 @@ export class EntryRegister {
     const { term } = entry;
     const isEmpty = entry.kind === 'command' && entry.data === null;
     if (isEmpty && !state.volatile.isBlind) return `${id} has a machine, and no command for it at ${index}`;
-    let terms = this.#entries[index];
-    if (terms === undefined) {
-      terms = new Map();
-      this.#entries[index] = terms;
-    }
+    const terms = (this.#entries[index] ??= new Map());
     const known = terms.get(term);
     if (known === undefined || (known.entry.data === null && !isEmpty)) terms.set(term, { entry, previousTerm });
     if (known === undefined) return undefined;

@@ -300,7 +300,7 @@ export function historyOf({ calls, events }: RaftObserved): History<Call, unknow
     process: index,
     input,
     outcome: completed !== undefined ? ('ok' as const) : open === 0 ? ('fail' as const) : ('info' as const),
-    output: completed === undefined ? undefined : output,
+    output,
     invoked,
     completed,
   }));

@@ -8,7 +8,7 @@ import type { NodeId, Ticks } from '@troupe/protocol';
 import { jointVoteResult } from '@troupe/quorum';
 import { memberMachine } from '@troupe/replication';
 import { catchesUp, keepWriting } from '@troupe/replication/sim';
-import { type DrawOption, defineSimulation, type NodeView, type View } from '@troupe/sim';
+import { type DrawOption, defineSimulation, type NodeView, type Properties, type View } from '@troupe/sim';
 import { explained } from '@troupe/sim/history';
 import { WELL_FORMED } from '@troupe/sim/internal';
 import {
@@ -195,10 +195,8 @@ function inspect(view: RaftView): void {
   }
 }
 
-type Properties = Readonly<Record<string, (view: RaftView) => boolean | string>>;
-
 /** The properties are checked in this order after every event, and the first one runs the audit for all. */
-function audited(): Properties {
+function audited(): Properties<Raft, RaftObserved> {
   const property = (name: AuditedProperty) => (view: RaftView) => {
     if (name === AUDITED_PROPERTIES[0]) inspect(view);
     return view.observed.broken.get(name) ?? audits.get(view)?.found.broken.get(name) ?? true;
@@ -206,7 +204,7 @@ function audited(): Properties {
   return Object.fromEntries(AUDITED_PROPERTIES.map((name) => [name, property(name)]));
 }
 
-function reached(...names: readonly string[]): Properties {
+function reached(...names: readonly string[]): Properties<Raft, RaftObserved> {
   const condition = (name: string) => (view: RaftView) =>
     view.observed.reached.has(name) || audits.get(view)?.found.reached.has(name) === true;
   return Object.fromEntries(names.map((name) => [name, condition(name)]));
@@ -275,8 +273,7 @@ function hasSettled({ nodes, observed }: RaftView): boolean | string {
     return `${observed.done.size} of ${observed.clients} clients are done`;
   if (leader === undefined) return 'there is no leader';
   const { commitIndex } = leader.state.volatile;
-  const { log } = leader.state.durable;
-  if (commitIndex < log.base.index + log.entries.length) return `${leader.id} has entries that are not committed`;
+  if (commitIndex < lastIndex(leader)) return `${leader.id} has entries that are not committed`;
   const members = membersOf(configurationInLog(leader.state));
   const late = nodes.find(
     ({ id, isUp, state }) => isUp && members.includes(id) && state.volatile.lastApplied < commitIndex,
