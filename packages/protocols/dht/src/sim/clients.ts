@@ -2,7 +2,7 @@
 
 import type { NodeId } from '@troupe/protocol';
 import type { ClientWorld } from '@troupe/sim';
-import type { DhtReply, DhtRequest, Ring } from '../index.ts';
+import type { Ring } from '../index.ts';
 import { orSet } from '../service/crdt.ts';
 import { CrdtWriters } from '../service/crdt-writers.ts';
 import { Evictor } from './evictor.ts';
@@ -71,7 +71,7 @@ function awaitConvergence(workload: Workload): void {
   const { remote } = workload;
   const { world } = remote;
   const again = (): void => world.after(POLL_TICKS, () => awaitConvergence(workload));
-  askAll(remote, { kind: 'status' }, (replies) => {
+  remote.members(world.nodes, { kind: 'status' }, (replies) => {
     const statuses = replies.filter((reply) => reply.kind === 'status');
     const ring = statuses.map((status) => status.ring).sort((a, b) => b.epoch - a.epoch)[0];
     const isClean = (id: NodeId): boolean =>
@@ -80,7 +80,7 @@ function awaitConvergence(workload: Workload): void {
           it.member === id && it.role === 'active' && it.ring.epoch === ring?.epoch && it.hints + it.tombstones === 0,
       );
     if (ring?.next !== null || !ring.members.every(({ id }) => isClean(id))) return again();
-    askAll(remote, { kind: 'check' }, (reports) => {
+    remote.members(world.nodes, { kind: 'check' }, (reports) => {
       const agreeing = reports.filter((it) => it.kind === 'sync' && it.behind === 0 && it.unreachable.length === 0);
       if (agreeing.length === world.nodes.length) audit({ ...workload, ring }, again);
       else again();
@@ -126,16 +126,4 @@ function audit(workload: Workload, again: () => void): void {
     });
   }
   done();
-}
-
-function askAll(remote: Remote, request: DhtRequest, done: (replies: readonly DhtReply[]) => void): void {
-  const { nodes } = remote.world;
-  const replies: DhtReply[] = [];
-  let remaining = nodes.length;
-  for (const node of nodes) {
-    remote.member(node, request, (reply) => {
-      if (typeof reply !== 'string') replies.push(reply);
-      if (--remaining === 0) done(replies);
-    });
-  }
 }

@@ -2,7 +2,7 @@
 
 import { mergePages } from '../core/member/scan.ts';
 import type { Cursor } from '../core/messages/messages.ts';
-import { activeMembers, type Level, type ListReply, type Ring } from '../index.ts';
+import { activeMembers, type Level, type Ring } from '../index.ts';
 import { EVICTOR, REGISTER } from './history.ts';
 import { Session, type Workload } from './session.ts';
 
@@ -47,22 +47,16 @@ export class Evictor {
   /** Gives up, with `undefined`, if a page is incomplete. */
   #list(cursor: Cursor, keys: readonly string[], done: (keys: readonly string[] | undefined) => void): void {
     const { epoch, layout } = this.#ring;
-    const members = activeMembers(this.#ring);
-    const pages: ListReply[] = [];
-    let remaining = members.length;
-    for (const { id } of members) {
-      this.#workload.remote.member(id, { kind: 'list', cursor, limit: PAGE_KEYS, prefix: '', epoch }, (reply) => {
-        if (typeof reply !== 'string' && reply.kind === 'list') {
-          if (reply.ring === null) pages.push(reply);
-          else if (reply.ring.epoch > this.#ring.epoch) this.#ring = reply.ring;
-        }
-        if (--remaining > 0) return;
-        const page = pages.length === members.length ? mergePages(layout, pages, PAGE_KEYS) : undefined;
-        if (page === undefined) done(undefined);
-        else if (page.cursor === null) done([...keys, ...page.keys]);
-        else this.#list(page.cursor, [...keys, ...page.keys], done);
-      });
-    }
+    const ids = activeMembers(this.#ring).map(({ id }) => id);
+    this.#workload.remote.members(ids, { kind: 'list', cursor, limit: PAGE_KEYS, prefix: '', epoch }, (replies) => {
+      const lists = replies.filter((reply) => reply.kind === 'list');
+      for (const { ring } of lists) if (ring !== null && ring.epoch > this.#ring.epoch) this.#ring = ring;
+      const pages = lists.filter(({ ring }) => ring === null);
+      const page = pages.length === ids.length ? mergePages(layout, pages, PAGE_KEYS) : undefined;
+      if (page === undefined) done(undefined);
+      else if (page.cursor === null) done([...keys, ...page.keys]);
+      else this.#list(page.cursor, [...keys, ...page.keys], done);
+    });
   }
 }
 

@@ -2,6 +2,7 @@
 
 import type { NodeId } from '@troupe/protocol';
 import type { RaftReply, RaftRequest } from '@troupe/raft';
+import { ask } from '@troupe/replication/sim';
 import type { ClientWorld } from '@troupe/sim';
 import type {
   BatchOutcome,
@@ -52,6 +53,18 @@ export class Remote {
     this.#ask(node, { side: 'left', request } as Node['Request'], done);
   }
 
+  /** Asks several members concurrently. `done` gets the replies that have arrived in time. */
+  members(nodes: readonly NodeId[], request: Losable['Request'], done: (replies: readonly DhtReply[]) => void): void {
+    const replies: DhtReply[] = [];
+    let remaining = nodes.length;
+    for (const node of nodes) {
+      this.member(node, request, (reply) => {
+        if (typeof reply !== 'string') replies.push(reply);
+        if (--remaining === 0) done(replies);
+      });
+    }
+  }
+
   /** Tries other voters while Raft rejects the request. `'no-reply'` means that a proposal may still be committed. */
   control(request: RaftRequest, done: (result: Outcome<ControlResult>) => void, attempts = RAFT_ATTEMPTS): void {
     this.#ask<RaftReply>(this.#leader, { side: 'right', request }, (reply) => {
@@ -98,13 +111,9 @@ export class Remote {
   }
 
   #ask<Reply>(node: NodeId, request: Node['Request'], done: (reply: Outcome<Reply>) => void): void {
-    let isOver = false;
-    const finish = (reply: unknown): void => {
-      if (isOver) return;
-      isOver = true;
-      done(reply as Outcome<Reply>);
-    };
-    if (this.world.request(node, request, finish) === undefined) this.world.after(1, () => finish('not-sent'));
-    else this.world.after(TIMEOUT_TICKS, () => finish('no-reply'));
+    ask(this.world, node, request, TIMEOUT_TICKS, (outcome) => {
+      if (outcome.kind === 'replied') done(outcome.reply as Reply);
+      else done(outcome.kind === 'unreached' ? 'not-sent' : 'no-reply');
+    });
   }
 }
