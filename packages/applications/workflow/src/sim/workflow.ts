@@ -155,10 +155,8 @@ async function order(world: World, id: string): Promise<void> {
 /** Waits until all runs have ended. It only lists them, because a call would wake a run that the service has forgotten. */
 async function settle(world: World): Promise<void> {
   const { observed } = world;
-  const read = <T>(label: string, request: (application: Application) => Promise<T>): Promise<T> =>
-    insist(world, label, request);
   if (observed.deployment.hasEntities)
-    observed.cart = await read('read the cart', ({ system }) => system.entity(Cart, '').ask.ids());
+    observed.cart = await insist(world, 'read the cart', ({ system }) => system.entity(Cart, '').ask.ids());
   let runs: RunInfo[];
   const isOver = (): boolean =>
     observed.unmailed.size === 0 &&
@@ -167,14 +165,14 @@ async function settle(world: World): Promise<void> {
   const end = world.now + SETTLE_TICKS;
   do {
     await world.sleep(POLL_TICKS);
-    runs = await read('list', ({ workflows }) => workflows.list());
+    runs = await insist(world, 'list', ({ workflows }) => workflows.list());
     // Random crashes can look like those of a faulty step.
     for (const { workflow, id, error } of runs)
       if (error?.code === 'TROUPE_WORKFLOW_STEP_CRASHED' || error?.name === 'SyntaxError')
-        await read(`retry ${id}`, ({ workflows }) => workflows.retry(workflow, id));
+        await insist(world, `retry ${id}`, ({ workflows }) => workflows.retry(workflow, id));
   } while (world.now < end && !isOver());
   const get = (run: RunInfo): Promise<RunInfo | undefined> =>
-    read(`get ${run.id}`, ({ workflows }) => workflows.get(run.workflow, run.id));
+    insist(world, `get ${run.id}`, ({ workflows }) => workflows.get(run.workflow, run.id));
   observed.runs = (await Promise.all(runs.map((run) => (run.status === 'completed' ? get(run) : run)))) as RunInfo[];
   for (const { status } of runs) observed.reached.add(`a run is ${status}`);
   if (runs.some(({ generation }) => generation)) observed.reached.add('a run continues as new');
