@@ -22,6 +22,7 @@ export {
   retryDelay,
   timeoutLeft,
 } from './retry-rules.ts';
+export { overrideEffects } from './testing/mutant.ts';
 export { type RegistryScope, scopeRegistries, ThreadRegistry } from './thread-registry.ts';
 export { pickThresholds, type Threshold, threshold } from './threshold.ts';
 export { copyValue, isRecord } from './value-copy.ts';

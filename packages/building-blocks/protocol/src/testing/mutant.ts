@@ -27,13 +27,14 @@ export function mutate<S extends CoreShape>(
     step(state, given, out) {
       const event = before === undefined ? given : before(given, state, out);
       if (event === undefined) return;
-      core.step(state, event, change === undefined ? out : { ...forward(out), ...change(out, state, event) });
+      core.step(state, event, change === undefined ? out : overrideEffects(out, change(out, state, event)));
       after?.(event, state, out);
     },
   };
 }
 
-function forward<S extends CoreShape>(out: Effects<S>): Effects<S> {
+/** Returns effects that behave like `out`, except for the given methods. */
+export function overrideEffects<S extends CoreShape>(out: Effects<S>, methods: Partial<Effects<S>>): Effects<S> {
   return {
     send: (to, message, after) => out.send(to, message, after),
     setTimer: (timer, delay) => out.setTimer(timer, delay),
@@ -47,5 +48,6 @@ function forward<S extends CoreShape>(out: Effects<S>): Effects<S> {
     choose: (label, n) => out.choose(label, n),
     buggify: (label) => out.buggify(label),
     ignore: (reason) => out.ignore(reason),
+    ...methods,
   };
 }

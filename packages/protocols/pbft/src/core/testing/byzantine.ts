@@ -1,5 +1,6 @@
 /** Turns a replica into a Byzantine one: a correct core runs inside, and an adversary rewrites what it sends. */
 import type { Core, Effects, NodeId } from '@troupe/protocol';
+import { overrideEffects } from '@troupe/protocol/internal';
 import { decode } from '../frames.ts';
 import type { MessageKind } from '../messages.ts';
 import type { PbftSettings } from '../options.ts';
@@ -110,21 +111,7 @@ export function byzantine(
 
 /** Returns effects that behave like `out`, except for the given methods. */
 export function intercept(out: Effects<Pbft>, methods: Partial<Effects<Pbft>>): Effects<Pbft> {
-  return {
-    send: (to, message) => out.send(to, message),
-    setTimer: (timer, delay) => out.setTimer(timer, delay),
-    cancelTimer: (timer) => out.cancelTimer(timer),
-    persist: (token, record) => out.persist(token, record),
-    forget: (token) => out.forget(token),
-    apply: (command, token) => out.apply(command, token),
-    reply: (id, reply) => out.reply(id, reply),
-    indicate: (indication) => out.indicate(indication),
-    request: (request, token) => out.request(request, token),
-    choose: (label, n) => out.choose(label, n),
-    buggify: (label) => out.buggify(label),
-    ignore: (reason) => out.ignore(reason),
-    ...methods,
-  };
+  return overrideEffects(out, methods);
 }
 
 /** Returns the votes with which an equivocator supports a replica's PREPARE, whatever its digest. */
