@@ -1,5 +1,6 @@
 /** Carries the events of a group's members to the watchers of a handle, through a listener actor on the handle's node. */
 import { type Context, type Definition, optionInvalid, type Ref, type Subscription } from '@troupe/actors';
+import { notify } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { type ClientHost, type Lifetime, spawnReachable } from '@troupe/service-kit';
 
@@ -63,12 +64,6 @@ export class GroupEvents<Event> {
 
   /** Calls the watchers. A watcher that throws does not affect the group or the other watchers. */
   deliver(event: Event): void {
-    for (const watcher of this.#watchers) {
-      try {
-        watcher(event);
-      } catch (err) {
-        this.#host.log.error({ err }, 'a listener of handle.watch threw');
-      }
-    }
+    for (const watcher of this.#watchers) notify(this.#host.log, 'a listener of handle.watch threw', watcher, event);
   }
 }

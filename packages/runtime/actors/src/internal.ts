@@ -29,5 +29,6 @@ export {
 export type { ClusterSnapshots, Enlistment } from './nodes/remote-nodes.ts';
 export { NEWS } from './nodes/wire.ts';
 export { STORE_NOTICES } from './observers/store-notices.ts';
+export { notify } from './observers/subscription.ts';
 export { type RestoredActor, RestoredActors } from './snapshot/restored-actors.ts';
 export { DurableWork } from './system/durable-work.ts';

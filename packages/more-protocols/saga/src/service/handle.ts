@@ -1,5 +1,6 @@
 /** The client of a saga's orchestrators. */
 import { optionInvalid, type Subscription } from '@troupe/actors';
+import { notify } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import {
   type BackupSource,
@@ -211,7 +212,8 @@ export class SagaHandle<Data, Results> extends ReplicatedHandle<ReadonlyMap<stri
           return { cursor, events: [] };
         });
         cursor = page.cursor;
-        for (const event of page.events) if (!signal.aborted) this.#notify(listener, event);
+        for (const event of page.events)
+          if (!signal.aborted) notify(this.#lifetime.host.log, 'A listener of saga events threw.', listener, event);
       }
     };
     void this.#lifetime.host.detached(follow);
@@ -238,14 +240,6 @@ export class SagaHandle<Data, Results> extends ReplicatedHandle<ReadonlyMap<stri
       'change the members of',
       "their log is local. Only 'nodes' or 'processes' replicate it",
     );
-  }
-
-  #notify(listener: (event: SagaEvent) => void, event: SagaEvent): void {
-    try {
-      listener(event);
-    } catch (error) {
-      this.#lifetime.host.log.error({ err: error }, 'A listener of saga events threw.');
-    }
   }
 
   #starting(kind: 'start' | 'run', data: Data, options: RunOptions): Extract<Call, { data: Uint8Array }> {

@@ -4,6 +4,7 @@ import { hostname } from 'node:os';
 import type * as actors from '@troupe/actors';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { listening, mustBeFunction, mustBeRef, subscription } from '@troupe/actors/host';
+import { notify } from '@troupe/actors/internal';
 import { connectOptionsOf } from '../broker/connect-options.ts';
 import { encodeRecord } from '../broker/records.ts';
 import { subjectsOf } from '../broker/subjects.ts';
@@ -260,11 +261,7 @@ class MainNetwork implements actors.ClusterConnection {
       watch(listener, options) {
         mustBeFunction('the listener', listener);
         const watcher = kernel.current.outside((view: actors.ClusterView) => {
-          try {
-            listener(view);
-          } catch (error) {
-            kernel.host.log.error({ err: error }, 'a watcher of the cluster threw');
-          }
+          notify(kernel.host.log, 'a watcher of the cluster threw', listener, view);
         });
         return subscription(() => {
           watchers.add(watcher);
