@@ -1,4 +1,4 @@
-import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { mustBeBoolean, mustBeInteger } from '@troupe/service-kit';
 
 /** Identifies the value that `redact` is given. */
@@ -61,7 +61,6 @@ const ACCESS_OPTIONS = ['state', 'redact', 'actions'];
 export function checkAccess(caller: string, system: System, options: AccessOptions, others: string[] = []): void {
   if (!(system instanceof System))
     throw optionInvalid(`the first argument of ${caller}`, 'a system from createSystem', system);
-  mustBeObject(`the options of ${caller}`, options);
   mustHaveOnly(caller, options, [...ACCESS_OPTIONS, ...others]);
   const { state = false, actions = false, redact } = options;
   mustBeBoolean('state', state);

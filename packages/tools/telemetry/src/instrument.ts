@@ -1,6 +1,6 @@
 /** Instruments all nodes of a system, and collects their metrics on the main node. */
 
-import { mustBeObject, mustHaveOnly, optionInvalid, System } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { type Collection, collect } from './collection.ts';
 import { observeMetrics } from './meter.ts';
@@ -71,7 +71,6 @@ function checkArguments(system: System, options: TelemetryOptions): void {
   const what = 'the first argument of instrument';
   if (!(system instanceof System)) throw optionInvalid(what, 'a system from createSystem', system);
   if (instrumented.has(system)) throw optionInvalid(what, 'a system that is not instrumented yet', 'one that is');
-  mustBeObject('the options of instrument', options);
   mustHaveOnly('instrument', options, ['tracing', 'meterProvider']);
   const { tracing, meterProvider } = options;
   if (tracing !== undefined && !(tracing instanceof URL) && !(typeof tracing === 'string' && URL.canParse(tracing)))

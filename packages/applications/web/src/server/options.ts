@@ -1,4 +1,4 @@
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { type ClientHost, mustBeInteger } from '@troupe/service-kit';
 import type { Routes } from '../contract.ts';
 import type { Expose } from '../routes/expose.ts';
@@ -83,7 +83,6 @@ export function settingsOf<User extends GatewayUser>(
   host: ClientHost,
   options: GatewayOptions<User, Routes>,
 ): Settings {
-  mustBeObject('the options of createGateway', options);
   mustHaveOnly('createGateway', options, ['authenticate', 'routes', 'prefix', 'origins', 'limits']);
   const { authenticate, prefix = '/api', origins = [], limits = {} } = options;
   for (const name of ['authenticate', 'routes'] as const)

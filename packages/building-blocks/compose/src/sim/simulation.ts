@@ -1,5 +1,5 @@
 /** Builds a simulation from a core and a workload. */
-import { mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import { type Call, type History, historyOf } from '@troupe/check';
 import type { AnyShape, Core, NodeId, RequestId } from '@troupe/protocol';
 import { ForwardingPort, problemIn } from '@troupe/protocol/internal';
@@ -69,7 +69,6 @@ export function simulation<S extends HandlerShape>(
 ): Simulation<S, WorkloadHistory> {
   mustBe(typeof core?.step === 'function', 'a core, such as the result of protocol or replicated', core);
   const handlers = handlersOf(workload);
-  mustBeObject('the options of simulation', options);
   mustHaveOnly('simulation', options, ['nodes', 'needsAll', 'faults', 'settleTicks']);
   const { nodes = [3, 5], needsAll = workload.isEventual === true, faults, settleTicks = 2_000 } = options;
   if (typeof needsAll !== 'boolean') throw optionInvalid('needsAll', 'true or false', needsAll);
