@@ -113,6 +113,7 @@ export class LightProcess implements DiskUser {
       process: this.name,
       isEnded: false,
       owner: { cell: { kernel } },
+      kernel,
       disk: this.drive.viewOf(this),
       log: Object.fromEntries(['debug', 'info', 'warn', 'error'].map((level) => [level, logAs(level)])),
       defaults: { get: () => true, warn: (text: string, fields: never) => logAs('warn')(fields, text) },
