@@ -23,7 +23,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has lost its broker, or is not in the membership view."
-          remedy: "Check NATS or PostgreSQL. See docs/guides/cluster-deployment.md."
+          remedy: "Check NATS or PostgreSQL. See docs/guides/deployments.md."
       - alert: TroupeStoreFailing
         expr: min by (job, instance, name) (troupe_health_part_ok{type="store"}) == 0
         for: 2m
