@@ -81,14 +81,16 @@ describe.each(ENGINES)('a clean stop on %s', (engine) => {
     expect((await run(omitsSet, complete, complete)).answer).toEqual([5_003, 3]);
   });
 
-  it('loses nothing when a field is then added to the state', async () => {
+  it('continues from an incomplete snapshot, and names replayLog, if the state also gains a field', async () => {
     const before: Machine = {
       ...correct,
       snapshot: ({ seen: _, ...rest }) => toJson(rest),
       restore: (bytes) => ({ ...fromJson(bytes), seen: new Set() }),
     };
     const after = { ...before, create: () => ({ total: 0, seen: new Set(), note: '' }) };
-    expect((await run(before, after)).answer).toEqual([5_001, 2]);
+    const { answer, log } = await run(before, after);
+    expect(answer).toEqual([5_001, 1]);
+    expect(log).toMatch(/continues from its snapshot.*storage\.replayLog/);
   });
 
   it.each<[string, Machine['apply']]>([
