@@ -60,13 +60,13 @@ export function mergeHandlers(reports: readonly HandlerReport[]): HandlerReport[
 /** Visits every actor on a node. This takes linear time, but adds no cost to sending a message. */
 export function readMailboxes(kernel: BareKernel, isCounted: (cell: Cell) => boolean): MailboxReport[] {
   const reports = new Map<string, MailboxReport>();
-  const lists = [kernel.guests, kernel.root.cell?.more?.children];
+  const lists = [kernel.guests, kernel.root.cell?.cold?.children];
   while (lists.length > 0) {
     for (let child = lists.pop()?.first; child !== undefined; child = child.next) {
       const { cell } = child.ref;
       // The child runs on another node.
       if (cell === undefined) continue;
-      if (cell.more?.children !== undefined) lists.push(cell.more.children);
+      if (cell.cold?.children !== undefined) lists.push(cell.cold.children);
       if (!isCounted(cell)) continue;
       const definition = cell.type.name;
       let report = reports.get(definition);

@@ -243,7 +243,7 @@ export class CoreMember<S extends GroupShape> {
   /** Stashes the message, up to a limit. */
   private defer(kind: 'message' | 'request', payload: unknown): void {
     const { cell } = this.ctx;
-    if ((cell.more?.stash?.size ?? 0) < EARLY_MESSAGES_MAX) return stash(cell, EARLY_MESSAGES_MAX);
+    if ((cell.cold?.stash?.size ?? 0) < EARLY_MESSAGES_MAX) return stash(cell, EARLY_MESSAGES_MAX);
     turnAway(
       this.ctx,
       kind,

@@ -6,7 +6,7 @@
 import { type Core, isTroupeError, type Ticks } from '@troupe/protocol';
 import type { Context } from '../api/context.ts';
 import type { Cell } from '../cell/cell.ts';
-import type { CellExtras } from '../cell/cell-extras.ts';
+import type { ColdFields } from '../cell/cold-fields.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { CoreRecord, CoreRunner } from '../snapshot/core-record.ts';
@@ -27,8 +27,8 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
   private readonly settings: CoreSettings<S>;
   /** The member for each incarnation's state. */
   private readonly members = new WeakMap<CoreActorState<S>, CoreMember<S>>();
-  /** Keyed by `CellExtras`, which is released when the actor stops. The cell itself may be kept alive by a ref. */
-  private readonly surviving = new WeakMap<CellExtras, Surviving<S>>();
+  /** Keyed by `ColdFields`, which is released when the actor stops. The cell itself may be kept alive by a ref. */
+  private readonly surviving = new WeakMap<ColdFields, Surviving<S>>();
 
   constructor(core: Core<S>, settings: CoreSettings<S>) {
     this.core = core;
@@ -49,9 +49,9 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
   }
 
   started(state: CoreActorState<S>, ctx: Context): Promise<void> {
-    const { extra } = ctx.cell;
+    const cold = ctx.cell.ensureCold();
     const { subscriber } = state.start;
-    const known = this.surviving.get(extra);
+    const known = this.surviving.get(cold);
     const wasHere = isRevived(ctx, known !== undefined);
     const own: Surviving<S> = known ?? {
       memory: this.memoryOn(ctx.cell.kernel),
@@ -62,7 +62,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
       records: 'memory',
       isLost: false,
     };
-    this.surviving.set(extra, own);
+    this.surviving.set(cold, own);
     return this.join(state, ctx, own).start(known === undefined, wasHere);
   }
 
@@ -70,14 +70,15 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     this.members.get(state as CoreActorState<S>)?.step(step as IncarnationStep<S>);
   }
 
-  whyStuck({ extra }: Cell): ReturnType<CoreRunner['whyStuck']> {
-    if ((this.surviving.get(extra)?.records ?? 'memory') !== 'memory') return 'it has a storage of its own';
+  whyStuck(cell: Cell): ReturnType<CoreRunner['whyStuck']> {
+    if ((this.surviving.get(cell.ensureCold())?.records ?? 'memory') !== 'memory') return 'it has a storage of its own';
     const { machine } = this.settings;
     return machine === undefined || (machine.snapshot && machine.restore) ? undefined : 'its machine has no snapshot';
   }
 
-  record({ extra, kernel, state }: Cell): CoreRecord<S> | undefined {
-    const own = this.surviving.get(extra);
+  record(cell: Cell): CoreRecord<S> | undefined {
+    const { kernel, state } = cell;
+    const own = this.surviving.get(cell.ensureCold());
     if (own === undefined) return undefined;
     const { memory, subscribers, lives, ahead, records, isLost } = own;
     const isInMemory = records === 'memory';
@@ -108,7 +109,7 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
       records,
       isLost,
     };
-    this.surviving.set(cell.extra, own);
+    this.surviving.set(cell.ensureCold(), own);
     // The member restarts from its disk with the real clock, because the disk may be ahead of the snapshot.
     if (!isInMemory) return () => {};
     let proceed: (() => void) | undefined;

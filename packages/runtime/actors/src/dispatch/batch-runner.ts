@@ -52,7 +52,7 @@ export class BatchRunner {
       this.onRuntimeError(cell, error);
     }
     this.setRunning(undefined);
-    if (cell.more !== undefined) kernel.admission.release(cell);
+    if (cell.cold !== undefined) kernel.admission.release(cell);
     return done;
   };
 

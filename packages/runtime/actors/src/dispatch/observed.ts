@@ -31,6 +31,6 @@ function recorded(kernel: Kernel, recorder: HandlerRecorder, handle: Handle): Ha
     recorder.began(cell, kind, mark, payload);
     handle(cell, kind, payload, origin);
     if ((cell.flags & Flag.Suspended) === 0) recorder.ended(cell, kind, mark);
-    else (cell.extra.idle ??= []).push(() => recorder.ended(cell, kind, mark));
+    else (cell.ensureCold().idle ??= []).push(() => recorder.ended(cell, kind, mark));
   };
 }

@@ -137,7 +137,7 @@ it('a cancelled wait for room does not take a slot from other waiters', async ()
     await system.advance(10);
     await late;
   }
-  expect((busy as unknown as ActorRef).cell?.more?.room?.size).toBe(0);
+  expect((busy as unknown as ActorRef).cell?.cold?.room?.size).toBe(0);
   await system.advance(1_000);
   await answer;
 });

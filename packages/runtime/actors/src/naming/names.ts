@@ -198,7 +198,7 @@ export class Names implements NamePort, KernelListener {
       this.forget(child);
       for (const ref of this.kernel.remoteChildren.leaving.of(child)) this.releaseName(ref);
       // Push one at a time, because there may be too many children to spread into a call.
-      for (const below of child.more?.children?.toArray() ?? []) children.push(below);
+      for (const below of child.cold?.children?.toArray() ?? []) children.push(below);
     }
   }
 

@@ -73,7 +73,7 @@ export class Receptionist implements OfferPort, KernelListener {
   offer(cell: Cell, key: string): void {
     if ((cell.flags & Flag.Stopped) !== 0) return;
     this.kernel.refs.exportId(cell);
-    if (this.offered.of(cell).size === 0) (cell.extra.ends ??= new Set()).add(() => this.withdrawAll(cell));
+    if (this.offered.of(cell).size === 0) (cell.ensureCold().ends ??= new Set()).add(() => this.withdrawAll(cell));
     this.offered.add(cell, key);
     if (this.kernel.index === MAIN_NODE) this.offerHere(key, cell.ref);
     else this.channel.send(MAIN_NODE, { op: 'offer', key, ref: cell.ref });

@@ -18,7 +18,7 @@ const Reader = defineActor(import.meta, 'Reader', {
 it('an actor that repeatedly subscribes and unsubscribes leaks nothing', async () => {
   await using system = testSystem({ defaults: '0.4' });
   const reader = await system.spawn(Reader);
-  const ends = () => (reader as unknown as ActorRef).cell?.more?.ends?.size;
+  const ends = () => (reader as unknown as ActorRef).cell?.cold?.ends?.size;
   for (let n = 0; n < 10; n++) {
     await reader.ask.subscribe();
     await reader.ask.subscribe();

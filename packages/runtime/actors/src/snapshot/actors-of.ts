@@ -7,14 +7,14 @@ import type { Kernel } from '../kernel/kernel.ts';
  */
 export function* actorsOf(kernel: Kernel): Generator<Cell, undefined, undefined> {
   const levels = [kernel.guests.back()];
-  const ofRoot = kernel.root.cell?.more?.children;
+  const ofRoot = kernel.root.cell?.cold?.children;
   if (ofRoot !== undefined) levels.push(ofRoot.back());
   for (let level = levels.at(-1); level !== undefined; level = levels.at(-1)) {
     const { value: child } = level.next();
     if (child === undefined) levels.pop();
     else if (child instanceof Cell) {
-      const { more } = child;
-      if (more?.children !== undefined) levels.push(more.children.back());
+      const { cold } = child;
+      if (cold?.children !== undefined) levels.push(cold.children.back());
       yield child;
     }
   }

@@ -73,7 +73,7 @@ export class RestoredTies {
     const kind = kindOf(cell.ref, timer.kind, 'a timer');
     // The timer gets its time in `start`.
     armTimer(cell, name, Number.POSITIVE_INFINITY, period, kind, payload);
-    const own = cell.extra.timers?.get(name) as ActorTimer;
+    const own = cell.ensureCold().timers?.get(name) as ActorTimer;
     // `left` is 0 for every timer that is late or has fired. The application may also have changed it.
     const isExact = left === 0 && details !== undefined && (details.due < 0 || details.queued.length > 0);
     this.timers.push({ due: isExact ? details.due : left, rank: details?.rank ?? UNRANKED, own });
@@ -83,7 +83,7 @@ export class RestoredTies {
 /** Queues the message of a timer that had fired. Cancelling the timer still discards it. */
 export function requeueTimer(cell: Cell, name: string): void {
   const { kernel } = cell;
-  const own = cell.extra.timers?.get(name) as ActorTimer;
+  const own = cell.ensureCold().timers?.get(name) as ActorTimer;
   const { kind, period, payload, timer } = own;
   if (period === undefined) kernel.timers.cancel(timer);
   const value = period === undefined ? payload : kernel.copy(payload, 'payload');

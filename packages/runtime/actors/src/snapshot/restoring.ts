@@ -255,7 +255,7 @@ export class Restoring {
 
   private attach(cell: Cell): void {
     const { kernel } = this;
-    if (cell.parent instanceof Cell) (cell.parent.extra.children ??= new Chain()).add(cell);
+    if (cell.parent instanceof Cell) (cell.parent.ensureCold().children ??= new Chain()).add(cell);
     else kernel.guests.add(cell);
     if (!kernel.observers.isEmpty) kernel.observers.tell({ type: 'started', actor: cell.ref });
   }
@@ -323,7 +323,7 @@ export class Restoring {
     if (beginsAgain(body)) cell.flags |= Flag.Failed;
     else if (body.details.timerSerial) kernel.lifecycle.contextOf(cell).timerSerial = body.details.timerSerial;
     if (body.behaviours.length > 0) {
-      cell.extra.behaviour = [...body.behaviours];
+      cell.ensureCold().behaviour = [...body.behaviours];
       cell.handlers = type.behaviours.get(body.behaviours.at(-1) as string) as typeof cell.handlers;
     }
     if (body.interrupted !== undefined) cell.signal(Signal.Resume, interruptionOf(body.interrupted));
@@ -343,7 +343,7 @@ export class Restoring {
     if (body.stash.length > 0) {
       const stash = new MessageQueue();
       for (const message of body.stash) this.put(cell, message, (...put) => stash.push(...put));
-      cell.extra.stash = stash;
+      cell.ensureCold().stash = stash;
       (kernel.stats[Stat.Stashed] as number) += stash.size;
     }
     for (const other of body.links as unknown as ActorRef[]) kernel.links.restored(cell, other);

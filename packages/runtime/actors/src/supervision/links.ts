@@ -27,10 +27,10 @@ export class Links {
 
   link(cell: Cell, other: ActorRef): void {
     if (other === cell.ref) return;
-    (cell.extra.links ??= new Set()).add(other);
+    (cell.ensureCold().links ??= new Set()).add(other);
     if (other.isAbsent)
       this.kernel.recovery.whenSettled(other.id, () => {
-        if (cell.more?.links?.has(other) !== true) return;
+        if (cell.cold?.links?.has(other) !== true) return;
         if (other.cell === undefined) this.exit(cell, other, KILLED);
         else this.link(cell, other);
       });
@@ -43,25 +43,25 @@ export class Links {
     } else if ((other.cell.flags & Flag.Stopped) !== 0) this.exit(cell, other, KILLED);
     else {
       other.cell.record();
-      (other.cell.extra.links ??= new Set()).add(cell.ref);
+      (other.cell.ensureCold().links ??= new Set()).add(cell.ref);
     }
   }
 
   /** Restores one side of a link from a snapshot. The other side restores its own. */
   restored(cell: Cell, other: ActorRef): void {
-    (cell.extra.links ??= new Set()).add(other);
+    (cell.ensureCold().links ??= new Set()).add(other);
     if (other.cell === undefined && this.remote.add(other, cell)) this.quota.add(other.nodeIndex);
   }
 
   unlink(cell: Cell, other: ActorRef): void {
-    cell.more?.links?.delete(other);
+    cell.cold?.links?.delete(other);
     if (other.cell === undefined) {
       this.unlinkRemote(other, cell);
       if (!other.isAbsent && this.kernel.isUp(other.nodeIndex))
         this.kernel.departures.control(other.nodeIndex, { op: 'unlink', from: cell.ref, id: other.id });
     } else {
       other.cell.record();
-      other.cell.more?.links?.delete(cell.ref);
+      other.cell.cold?.links?.delete(cell.ref);
     }
   }
 
@@ -86,7 +86,7 @@ export class Links {
       }
     }
     cell.record();
-    (cell.extra.links ??= new Set()).add(from);
+    (cell.ensureCold().links ??= new Set()).add(from);
     this.remote.add(from, cell);
   }
 
@@ -94,7 +94,7 @@ export class Links {
     this.kernel.recovery.takeBack(`link ${from.nodeIndex}/${from.id}/${id}`);
     const cell = this.kernel.exported(id);
     cell?.record();
-    cell?.more?.links?.delete(from);
+    cell?.cold?.links?.delete(from);
     if (cell !== undefined) this.unlinkRemote(from, cell);
   }
 
@@ -107,9 +107,9 @@ export class Links {
 
   /** Breaks the links of an incarnation that failed or stopped, and notifies the linked actors. */
   incarnationEnded(cell: Cell, reason: StopReason): void {
-    const links = cell.more?.links;
-    if (links === undefined || cell.more === undefined) return;
-    cell.more.links = undefined;
+    const links = cell.cold?.links;
+    if (links === undefined || cell.cold === undefined) return;
+    cell.cold.links = undefined;
     for (const other of links) {
       if (other.cell !== undefined) this.exit(other.cell, cell.ref, reason);
       else {
@@ -134,7 +134,7 @@ export class Links {
   private exit(cell: Cell, from: ActorRef, reason: StopReason): void {
     cell.record();
     // Ignore the exit between incarnations, because the next incarnation has not made this link.
-    if (cell.more?.links?.delete(from) !== true || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
+    if (cell.cold?.links?.delete(from) !== true || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
     if (cell.type.spec.signals?.exit !== undefined) cell.signal(Signal.Exit, { ref: from, reason });
     else if (reason.kind === 'shutdown') this.kernel.lifecycle.stopItself(cell, SHUTDOWN);
     else if (reason.kind !== 'normal') {

@@ -22,9 +22,9 @@ it('monitors set by a node are removed when it exits, and those of other nodes r
     for (const watcher of [5, 6])
       kernel.arrivals.receive(node, FrameType.Control, 0, 0, 0, 0, 0, { op: 'monitor', watcher, id }, undefined);
   }
-  expect(cell.more?.watchers?.size).toBe(4);
+  expect(cell.cold?.watchers?.size).toBe(4);
   kernel.nodeDown(1, 'test', false);
-  expect([...(cell.more?.watchers?.keys() ?? [])]).toEqual(['2/x5', '2/x6']);
+  expect([...(cell.cold?.watchers?.keys() ?? [])]).toEqual(['2/x5', '2/x6']);
   kernel.nodeDown(2, 'test', true);
   kernel.nodeDown(1, 'test', true);
 });

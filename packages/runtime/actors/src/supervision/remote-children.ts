@@ -150,7 +150,7 @@ export class RemoteChildren {
     const { kernel } = this;
     const ref = kernel.refs.remote(node, id, type.interface, order.name);
     const child = new RemoteChild(parent, ref, order);
-    (parent.extra.children ??= new Chain()).add(child);
+    (parent.ensureCold().children ??= new Chain()).add(child);
     let children = this.byNode.get(node);
     if (children === undefined) this.byNode.set(node, (children = new Map()));
     children.set(id, child);
@@ -223,7 +223,7 @@ export class RemoteChildren {
   }
 
   forget(child: RemoteChild): void {
-    child.parent.more?.children?.remove(child);
+    child.parent.cold?.children?.remove(child);
     this.byNode.get(child.ref.nodeIndex)?.delete(child.ref.id);
     // Clear this here rather than on restart. That message could reach the main node after the node's next exit, and be
     // misapplied.

@@ -89,7 +89,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await other.isRead();
     expect(stage.counters.framesRefused).toBe(3);
     expect(
-      (full as unknown as { readonly cell: { readonly more?: { readonly room?: unknown } } }).cell.more?.room,
+      (full as unknown as { readonly cell: { readonly cold?: { readonly room?: unknown } } }).cell.cold?.room,
     ).toBeUndefined();
   });
 

@@ -17,12 +17,12 @@ const idOf = (cell: Cell): number => cell.ref.id || cell.serial;
 
 /** Calls `visit` with each actor, newest first, until it returns true. */
 async function scan(kernel: BareKernel, visit: (cell: Cell) => boolean | void): Promise<void> {
-  const lists = [kernel.guests, kernel.root.cell?.more?.children];
+  const lists = [kernel.guests, kernel.root.cell?.cold?.children];
   let visited = 0;
   while (lists.length > 0)
     for (const { ref } of lists.pop()?.back() ?? []) {
       const { cell } = ref;
-      if (cell?.more?.children !== undefined) lists.push(cell.more.children);
+      if (cell?.cold?.children !== undefined) lists.push(cell.cold.children);
       // Without a cell, the child runs on another node.
       if (cell !== undefined && visit(cell) === true) return;
       if (++visited % ACTORS_PER_TURN === 0) await new Promise<void>((resolve) => kernel.host.turns.later(resolve));
@@ -48,8 +48,8 @@ function rowOf(cell: Cell): ActorRow {
     status: cell.isAwaitingRestart ? 'restarting' : cell.isRunnable ? 'running' : waits,
     rate: cell.kernel.use(Activity).rateOf(cell),
     depth: cell.load,
-    restarts: cell.more?.restarts ?? 0,
-    hasChildren: cell.more?.children?.first !== undefined,
+    restarts: cell.cold?.restarts ?? 0,
+    hasChildren: cell.cold?.children?.first !== undefined,
   };
 }
 
@@ -59,7 +59,7 @@ export async function listActors(kernel: BareKernel, params: Params): Promise<Om
   const scoreOf = {
     rate: (cell: Cell) => activity.rateOf(cell),
     depth: (cell: Cell) => cell.load,
-    restarts: (cell: Cell) => cell.more?.restarts ?? 0,
+    restarts: (cell: Cell) => cell.cold?.restarts ?? 0,
   }[oneOf(params, 'sort', SORTS)];
   const count = integer(params, 'offset', 0, OFFSET_MAX) + PAGE_SIZE;
   const search = (params['search'] ?? '').toLowerCase();
@@ -83,7 +83,7 @@ export async function listChildren(kernel: BareKernel, params: Params): Promise<
   const offset = integer(params, 'offset', 0, OFFSET_MAX);
   await kernel.use(Activity).measure();
   const rows: ActorRow[] = [];
-  let child = (await findActor(kernel, params)).more?.children?.first;
+  let child = (await findActor(kernel, params)).cold?.children?.first;
   for (let index = 0; child !== undefined && rows.length < PAGE_SIZE; child = child.next) {
     if (index++ < offset) continue;
     const { cell, node, id, name, interface: of } = child.ref;
@@ -117,7 +117,7 @@ export async function describeActor(kernel: BareKernel, params: Params): Promise
     restart: cell.policy.restart,
     capacity: Number.isFinite(cell.mailbox.capacity) ? cell.mailbox.capacity : null,
     handlers: cell.type.interface.kinds.slice(0, NAMES_MAX),
-    timers: [...(cell.more?.timers?.keys().take(NAMES_MAX) ?? [])],
+    timers: [...(cell.cold?.timers?.keys().take(NAMES_MAX) ?? [])],
     isInternal,
     values: isInternal ? [] : shown(params, [['state', state]]),
   };
