@@ -8,7 +8,7 @@
 
 import type { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
-import type { Transport } from './transport.ts';
+import { lost, type Transport } from './transport.ts';
 import { areAlike, identityOf } from './users.ts';
 
 export type RunInContext = <T>(work: () => T) => T;
@@ -42,23 +42,42 @@ export class Callers {
   }
 
   /**
-   * Resolves with the task's caller and its own headers, unless it may use the current ones.
+   * Resolves with each task's caller and its own headers, or with undefined for a task that may use the current ones.
    *
    * @param rejected The headers that `current` has renewed.
    * @throws (rejects) a `RequestFailure`
    */
-  async check(task: Task, current: Headers, rejected: Headers | undefined): Promise<Caller | undefined> {
-    const caller = this.#byTask.get(task) as Caller;
-    const ask = (isRejected: boolean): Promise<Headers | undefined> =>
-      caller.context(() => this.#transport.headers(isRejected)).catch(() => undefined);
-    let own = await ask(false);
-    if (areAlike(own, rejected) && !areAlike(own, current)) own = await ask(true);
-    if (!areAlike(own, current)) {
-      // The headers may have changed again for all contexts.
-      const latest = await this.context(() => this.#transport.headers(false));
-      if (!areAlike(own, latest) || areAlike(own, rejected)) return { context: caller.context, headers: own };
+  async check(
+    tasks: readonly Task[],
+    current: Headers,
+    rejected: Headers | undefined,
+    signal: AbortSignal,
+  ): Promise<(Caller | undefined)[]> {
+    const callers = tasks.map((task) => this.#byTask.get(task) as Caller);
+    const results = await Promise.all(callers.map((caller) => this.#headersOf(caller, false)));
+    const mustRenew = (own: Headers | undefined): boolean => areAlike(own, rejected) && !areAlike(own, current);
+    // A renewal may use up a refresh token, so renewals do not overlap. It may also serve the next callers.
+    let hasRenewed = false;
+    for (const [index, caller] of callers.entries()) {
+      if (signal.aborted) throw lost();
+      if (hasRenewed && mustRenew(results[index])) results[index] = await this.#headersOf(caller, false);
+      if (!mustRenew(results[index])) continue;
+      results[index] = await this.#headersOf(caller, true);
+      hasRenewed = true;
     }
-    caller.headers = current;
-    return undefined;
+    // The headers may have changed again for all contexts.
+    const areCurrent = results.every((own) => areAlike(own, current));
+    const latest = areCurrent ? current : await this.context(() => this.#transport.headers(false));
+    return callers.map((caller, index) => {
+      const own = results[index];
+      const mayShare = areAlike(own, current) || (areAlike(own, latest) && !areAlike(own, rejected));
+      if (!mayShare) return { context: caller.context, headers: own };
+      caller.headers = current;
+      return undefined;
+    });
+  }
+
+  #headersOf({ context }: Caller, isRejected: boolean): Promise<Headers | undefined> {
+    return context(() => this.#transport.headers(isRejected)).catch(() => undefined);
   }
 }

@@ -69,12 +69,14 @@ export class PlainRequests implements Source {
   #share({ context }: Caller): Shared {
     const callers = Object.assign(new Callers(this.#transport), { context });
     let last: Headers | undefined;
-    const headersFor = async (isRejected: boolean): Promise<Headers> => {
+    const headersFor = async (isRejected: boolean, signal: AbortSignal): Promise<Headers> => {
       const rejected = isRejected ? last : undefined;
       const current = (last = await this.#transport.headers(isRejected));
       let hasMoved = false;
-      for (const reader of connection.readers) {
-        const caller = callers.mustCheck(reader, current) && (await callers.check(reader, current, rejected));
+      const readers = [...connection.readers].filter((reader) => callers.mustCheck(reader, current));
+      const others = await callers.check(readers, current, rejected, signal);
+      for (const [index, reader] of readers.entries()) {
+        const caller = others[index];
         if (!caller || !connection.readers.has(reader)) continue;
         for (const [identity, each] of this.#connections)
           if (each.callers === callers) this.#connections.delete(identity);
@@ -87,7 +89,7 @@ export class PlainRequests implements Source {
       return current;
     };
     const connection: Connection = new Connection((streams, signal, isRejected) =>
-      context(() => this.#post('subscribe', streams, signal, headersFor(isRejected))),
+      context(() => this.#post('subscribe', streams, signal, headersFor(isRejected, signal))),
     );
     return { connection, callers };
   }
