@@ -66,6 +66,40 @@ it.each([
   },
 );
 
+it.each([
+  ['never', 1],
+  ['before', 'TROUPE_WEB_UNAUTHENTICATED'],
+  ['after', 'TROUPE_WEB_UNAUTHENTICATED'],
+])(
+  'saves the login session of middleware that calls disconnect, unless a logout overlaps: %s',
+  async (when, result) => {
+    let logOut = async (_moment: string): Promise<unknown> => undefined;
+    const { url, clientOf } = await serve({}, (api) =>
+      express()
+        .use(session({ secret: 'test', resave: false, saveUninitialized: false }))
+        .get('/login', (request, response) =>
+          response.json(Object.assign(request.session, { user: 'ann', version: 1 })),
+        )
+        .get('/logout', (request, response) => request.session.destroy(() => response.json(api.disconnect('ann'))))
+        .use(async (request, _response, next) => {
+          const login = request.session as { user?: string; version?: number };
+          if (login.version === 1) {
+            login.version = 2;
+            await logOut('before');
+            api.disconnect('ann');
+            await logOut('after');
+          }
+          request.headers.authorization = login.user as string;
+          next();
+        }, api.handle),
+    );
+    const cookie = (await fetch(`${url}/../login`)).headers.get('set-cookie')?.split(';')[0] as string;
+    logOut = async (moment) => moment === when && (await fetch(`${url}/../logout`, { headers: { cookie } })).text();
+    const { ask } = clientOf('', { headers: { cookie } }).room('a');
+    expect(await ask.post('x').catch(({ code }) => code)).toBe(result);
+  },
+);
+
 it.each(['before', 'after'])('shares upgrades with @fastify/websocket, registered %s the gateway', async (order) => {
   const { gateway, clientOf, errors } = await serve();
   const stream = { write: (line: string) => void errors.push(line) };

@@ -5,10 +5,11 @@
  * 3. The request reaches the gateway, where it would look newer than the `disconnect`.
  */
 
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Inbound } from './responder.ts';
-import type { Revocations } from './revocations.ts';
+import type { Arrival, Revocations } from './revocations.ts';
 
 const CHANNELS = ['http.server.request.start', 'http2.server.stream.created'];
 
@@ -22,7 +23,8 @@ interface Started {
 export class Arrivals {
   readonly #revocations: Revocations;
   readonly #prefix: string;
-  readonly #epochs = new WeakMap<object, number>();
+  readonly #byMessage = new WeakMap<object, Arrival>();
+  readonly #context = new AsyncLocalStorage<Arrival>();
   /** The open requests below the prefix, oldest first. */
   readonly #open = new Map<IncomingMessage, ServerResponse>();
   readonly close: () => void;
@@ -33,8 +35,15 @@ export class Arrivals {
     this.close = listen(new WeakRef(this));
   }
 
+  /** The request in whose async context the caller runs. */
+  get current(): Arrival | undefined {
+    return this.#context.getStore();
+  }
+
   onStart({ stream, request, response }: Started): void {
-    this.#epochs.set(stream ?? request, this.#revocations.epoch);
+    const arrival = { epoch: this.#revocations.epoch };
+    this.#byMessage.set(stream ?? request, arrival);
+    this.#context.enterWith(arrival);
     if (!request?.url?.startsWith(this.#prefix)) return;
     this.#open.set(request, response);
     // Each gateway adds a listener, which must not use up the application's.
@@ -42,20 +51,20 @@ export class Arrivals {
     response.once('close', () => this.#open.delete(request));
   }
 
-  /** Returns the epoch at which a request arrived, or the current one if no server has reported it. */
-  epochOf({ message, url, headers }: Inbound): number {
+  /** Returns the arrival of a request, or one with the current epoch if no server has reported it. */
+  find({ message, url, headers }: Inbound): Arrival {
     const { epoch } = this.#revocations;
-    if (message !== undefined) return this.#epochs.get(message) ?? epoch;
+    if (message !== undefined) return this.#byMessage.get(message) ?? { epoch };
     // A `Request` does not lead to its message. It is as old as the oldest unanswered one that looks the same.
     for (const [request, { headersSent }] of this.#open) {
-      const arrivedAt = this.#epochs.get(request) as number;
-      if (arrivedAt === epoch) break;
+      const arrival = this.#byMessage.get(request) as Arrival;
+      if (arrival.epoch === epoch) break;
       const isAlike =
         request.headers.cookie === headers.cookie && request.headers.authorization === headers.authorization;
       if (headersSent) this.#open.delete(request);
-      else if (isAlike && request.url?.split('?')[0] === url.pathname) return arrivedAt;
+      else if (isAlike && request.url?.split('?')[0] === url.pathname) return arrival;
     }
-    return epoch;
+    return { epoch };
   }
 }
 
