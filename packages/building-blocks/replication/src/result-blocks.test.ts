@@ -1,6 +1,7 @@
 import type { SessionResult } from '@troupe/state-machine';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { type Block, BlockReader } from './block.ts';
 import { resultReceiver, resultSender } from './result-blocks.ts';
 
 const done = (result: unknown): SessionResult<unknown> => ({ kind: 'done', result });
@@ -20,4 +21,17 @@ describe('the results of blocks', () => {
       }),
     );
   });
+});
+
+it('separates the results that share a stored value, in a block and without one', () => {
+  const found = { key: 'a', value: [1], revision: 1, lease: null };
+  const shared = [0, 1].map(() => ({ kind: 'done', result: { kind: 'compared', revision: null, found } }) as const);
+  const decoded: (typeof shared)[number]['result'][] = [];
+  const take = (_: number, value: unknown) => void decoded.push(value as never);
+  new BlockReader().each(resultSender()(shared) as Block, () => take);
+  const received = (resultReceiver()([shared]) as typeof shared).map(({ result }) => result);
+  for (const results of [decoded, received]) {
+    expect(results).toEqual(shared.map(({ result }) => result));
+    expect(results[0]?.found.value).not.toBe(results[1]?.found.value);
+  }
 });

@@ -1,7 +1,12 @@
-/** Encodes the results of a block of commands compactly for the reply, and decodes them at the client. */
+/**
+ * Encodes the results of a block of commands compactly for the reply, and decodes them at the client.
+ *
+ * The results of a key-value store share stored values, and a message preserves that. Each caller must get its own copy.
+ */
 
 import { threshold } from '@troupe/protocol/internal';
 import type { SessionResult } from '@troupe/state-machine';
+import { holdsStoredObject, plainCopy } from '@troupe/state-machine/internal';
 import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
 import type { MemberResult } from './member-machine.ts';
 
@@ -18,7 +23,9 @@ const RESULTS_BYTES_MAX = 1 << 26;
 export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
-    if (!Array.isArray(result) || result.length < BLOCK_RESULTS_MIN.value) return result as SentResult;
+    if (!Array.isArray(result)) return result as SentResult;
+    // A block separates its values, also for a client of release 0.6, which does not copy them.
+    if (result.length < BLOCK_RESULTS_MIN.value && !result.some(isShared)) return result as SentResult;
     const numbers = numbersOf(result);
     if (numbers !== undefined) return numbers;
     blocks.begin(0, 0);
@@ -31,6 +38,14 @@ export function resultSender(): (result: unknown) => SentResult {
     }
     return blocks.taken();
   };
+}
+
+const isShared = (each: SessionResult<unknown>): boolean => each.kind === 'done' && holdsStoredObject(each.result);
+
+/** Returns a result that shares no object with another, and holds none twice. */
+function unshared(each: SessionResult<unknown>): SessionResult<unknown> {
+  if (each.kind !== 'done' || !holdsStoredObject(each.result)) return each;
+  return { kind: 'done', result: plainCopy(each.result)?.copy ?? each.result };
 }
 
 function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
@@ -58,11 +73,12 @@ export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) =>
     if (sent.length === 1 && sent[0] instanceof Float64Array) return sent[0];
     const results: ReceivedResult[] = [];
     const take: TakeValue = (kind, value) => {
-      results.push(kind === DONE ? { kind: 'done', result: value } : (value as SessionResult<unknown>));
+      results.push(kind === DONE ? unshared({ kind: 'done', result: value }) : (value as SessionResult<unknown>));
     };
     for (const each of sent) {
       if (isBlock(each)) blocks.each(each, () => take);
-      else if (each instanceof Float64Array || Array.isArray(each)) for (const result of each) results.push(result);
+      else if (each instanceof Float64Array) for (const result of each) results.push(result);
+      else if (Array.isArray(each)) for (const result of each) results.push(unshared(result));
       else if (each !== undefined) results.push(each as SessionResult<unknown>);
     }
     return results;

@@ -1,5 +1,6 @@
 /** Remembers which changes in the history were made by one command, so that a watch can yield them together. */
-import type { KeyValueState } from './key-value-state.ts';
+import { firstIndexWhere } from './change-history.ts';
+import type { Batch, KeyValueState } from './key-value-state.ts';
 
 /** Records the changes after the revision `after` as one batch. Even without changes, the state gets the newer format. */
 export function recordBatch(state: KeyValueState, after: number): void {
@@ -8,8 +9,8 @@ export function recordBatch(state: KeyValueState, after: number): void {
   while (batches[0] !== undefined && batches[0][1] <= state.changes.forgotten) batches.shift();
 }
 
-/** Whether one command has made the changes with these two revisions. Most watches ask about the latest batches. */
-export function isOneBatch({ batches }: KeyValueState, earlier: number, later: number): boolean {
-  const batch = batches?.findLast((each) => each[0] <= earlier);
+/** Whether one command has made the changes with these two revisions. */
+export function isOneBatch({ batches = [] }: KeyValueState, earlier: number, later: number): boolean {
+  const batch = batches[firstIndexWhere(batches.length, (index) => (batches[index] as Batch)[0] > earlier) - 1];
   return batch !== undefined && later <= batch[1];
 }

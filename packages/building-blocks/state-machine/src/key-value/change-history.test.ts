@@ -35,6 +35,31 @@ describe('a query for changes that have been dropped', () => {
 });
 
 describe('the history of changes', () => {
+  it('is complete although a wrapping machine takes revisions, also after a restore', () => {
+    const machine = keyValue();
+    const state = machine.create();
+    for (const key of ['a', 'b', 'c']) {
+      state.revision += 2;
+      machine.apply(state, { kind: 'put', key, value: 0 }, { index: 1 as LogIndex, time: 0 as Ticks });
+    }
+    const changes = [3, 6, 9].map((revision) => ({ revision }));
+    for (const each of [state, machine.restore(machine.snapshot(state))]) {
+      expect(machine.query(each, { kind: 'changes', after: 0 })).toMatchObject({ changes });
+      expect(machine.query(each, { kind: 'changes', after: 4 })).toMatchObject({ changes: changes.slice(1) });
+    }
+  });
+
+  it('is read in answers of at most 4 MiB', () => {
+    const machine = keyValue({ changesBytesMax: 1 << 26 });
+    const state = machine.create();
+    const put = { kind: 'put', key: 'a', value: 'x'.repeat(1_000_000) } as const;
+    for (let count = 0; count < 10; count++) machine.apply(state, put, { index: 1 as LogIndex, time: 0 as Ticks });
+    const ends = [0, 4, 8].map(
+      (after) => (machine.query(state, { kind: 'changes', after }) as { after: number }).after,
+    );
+    expect(ends).toEqual([4, 8, 10]);
+  });
+
   it.each([0, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 52])('keeps the latest changes that fit, from revision %i', (first) => {
     const sizes = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200, size: 'max' });
     fc.assert(
@@ -42,16 +67,19 @@ describe('the history of changes', () => {
         const history = new ChangeHistory<Change>(count, bytes);
         history.skipTo(first);
         const expected: Change[] = [];
+        let [revision, forgotten] = [first, first];
         for (const [at, size] of all.entries()) {
-          const change = { key: `${at}`, revision: first + at + 1, bytes: size };
+          revision += size === 60 ? 1_000 : 1;
+          const change = { key: `${at}`, revision, bytes: size };
           history.add(change);
           expected.push(change);
           while (expected.length > count || expected.reduce((sum, each) => sum + each.bytes, 0) > bytes)
-            expected.shift();
-          expect(history.forgotten).toBe(change.revision - expected.length);
+            forgotten = (expected.shift() as Change).revision;
+          expect(history.forgotten).toBe(forgotten);
         }
         expect([...history.after(0)]).toEqual(expected);
-        expect([...history.after(history.forgotten + 3)]).toEqual(expected.slice(3));
+        for (const after of [forgotten + 3, revision - 500, revision])
+          expect([...history.after(after)]).toEqual(expected.filter((change) => change.revision > after));
       }),
     );
   });

@@ -1,8 +1,8 @@
 /**
  * The most recent changes of a store, limited by count and by size. The oldest are dropped first.
  *
- * Revisions are consecutive, so the history is ring buffers indexed by revision. Dropping a change reads only those, and
- * not the change itself, which has usually left the CPU's cache.
+ * The history is ring buffers indexed by position, which counts the changes. While revisions are consecutive, dropping a
+ * change reads only those, and not the change itself, which has usually left the CPU's cache.
  */
 
 /** The keys of dropped changes are remembered for this many times as many changes as are kept in full. */
@@ -30,6 +30,10 @@ export class ChangeHistory<C extends Change> {
   #keys = ringOf(SLOTS_MIN, '');
   #droppedKeys = 0;
   #droppedKeysLength = 0;
+  /** The position of the oldest change that is kept. */
+  #first = 0;
+  /** A machine that wraps the store may take revisions for commands of its own. */
+  #hasGaps = false;
 
   constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax;
@@ -37,19 +41,18 @@ export class ChangeHistory<C extends Change> {
   }
 
   add(change: C): void {
-    const { revision } = change;
-    // A machine that wraps the store may have raised its revision.
-    if (revision !== this.forgotten + this.count + 1) this.skipTo(revision - 1);
+    if (change.revision !== this.forgotten + this.count + 1) this.#hasGaps = true;
     if (this.count === this.countMax) this.dropOldest();
+    const position = this.#first + this.count;
     if (this.count === this.#changes.length) {
-      this.#changes = doubled(this.#changes, revision, undefined);
-      this.#sizes = doubled(this.#sizes, revision, 0);
+      this.#changes = doubled(this.#changes, position, undefined);
+      this.#sizes = doubled(this.#sizes, position, 0);
     }
-    if (this.count + this.#droppedKeys === this.#keys.length) this.#keys = doubled(this.#keys, revision, '');
-    const slot = slotOf(this.#changes, revision);
+    if (this.count + this.#droppedKeys === this.#keys.length) this.#keys = doubled(this.#keys, position, '');
+    const slot = slotOf(this.#changes, position);
     this.#changes[slot] = change;
     this.#sizes[slot] = change.bytes;
-    this.#keys[slotOf(this.#keys, revision)] = change.key;
+    this.#keys[slotOf(this.#keys, position)] = change.key;
     this.count++;
     this.bytes += change.bytes;
     while (this.bytes > this.bytesMax) this.dropOldest();
@@ -57,14 +60,16 @@ export class ChangeHistory<C extends Change> {
 
   /** Yields the changes after a revision, oldest first. */
   *after(revision: number): Generator<C, void> {
-    for (let next = Math.max(revision, this.forgotten) + 1; next <= this.forgotten + this.count; next++)
-      yield this.#changes[slotOf(this.#changes, next)] as C;
+    const skipped = firstIndexWhere(this.count, (index) => this.changeAt(this.#first + index).revision > revision);
+    for (let next = this.#first + skipped; next < this.#first + this.count; next++) yield this.changeAt(next);
   }
 
   /** Whether a change after `revision` to a key that `matches` has been dropped, or may have been. */
   mayHaveDropped(revision: number, matches: (key: string) => boolean): boolean {
-    if (this.forgotten - revision > this.#droppedKeys) return true;
-    for (let next = revision + 1; next <= this.forgotten; next++) if (matches(this.keyOf(next))) return true;
+    // With gaps between revisions, fewer changes have been dropped.
+    const dropped = this.forgotten - revision;
+    if (dropped > this.#droppedKeys) return true;
+    for (let next = this.#first - dropped; next < this.#first; next++) if (matches(this.keyAt(next))) return true;
     return false;
   }
 
@@ -76,33 +81,50 @@ export class ChangeHistory<C extends Change> {
     this.#droppedKeys = this.#droppedKeysLength = 0;
   }
 
-  private keyOf(revision: number): string {
-    return this.#keys[slotOf(this.#keys, revision)] as string;
+  private changeAt(position: number): C {
+    return this.#changes[slotOf(this.#changes, position)] as C;
+  }
+
+  private keyAt(position: number): string {
+    return this.#keys[slotOf(this.#keys, position)] as string;
   }
 
   private dropOldest(): void {
-    const slot = slotOf(this.#changes, ++this.forgotten);
+    const position = this.#first++;
+    const slot = slotOf(this.#changes, position);
+    this.forgotten = this.#hasGaps ? this.changeAt(position).revision : this.forgotten + 1;
     this.#changes[slot] = undefined;
     this.count--;
     this.bytes -= this.#sizes[slot] as number;
     this.#droppedKeys++;
-    this.#droppedKeysLength += this.keyOf(this.forgotten).length;
+    this.#droppedKeysLength += this.keyAt(position).length;
     while (this.#droppedKeys > DROPPED_KEYS_FACTOR * this.countMax || this.#droppedKeysLength > this.bytesMax) {
-      const oldest = this.forgotten - --this.#droppedKeys;
-      this.#droppedKeysLength -= this.keyOf(oldest).length;
+      const oldest = this.#first - this.#droppedKeys--;
+      this.#droppedKeysLength -= this.keyAt(oldest).length;
       this.#keys[slotOf(this.#keys, oldest)] = '';
     }
   }
 }
 
+/** Binary search. Returns the first index below `length` from which on `holds` is true, or `length`. */
+export function firstIndexWhere(length: number, holds: (index: number) => boolean): number {
+  let [low, high] = [0, length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (holds(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
 const ringOf = <T>(length: number, empty: T): T[] => new Array<T>(length).fill(empty);
 
-const slotOf = (ring: readonly unknown[], revision: number): number => revision & (ring.length - 1);
+const slotOf = (ring: readonly unknown[], position: number): number => position & (ring.length - 1);
 
-/** Returns a ring with twice the slots of a full one, whose items have the revisions just below `end`. */
+/** Returns a ring with twice the slots of a full one, whose items have the positions just below `end`. */
 function doubled<T>(ring: readonly T[], end: number, empty: T): T[] {
   const larger = ringOf(2 * ring.length, empty);
-  for (let revision = end - ring.length; revision < end; revision++)
-    larger[slotOf(larger, revision)] = ring[slotOf(ring, revision)] as T;
+  for (let position = end - ring.length; position < end; position++)
+    larger[slotOf(larger, position)] = ring[slotOf(ring, position)] as T;
   return larger;
 }

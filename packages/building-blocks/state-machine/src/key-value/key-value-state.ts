@@ -23,12 +23,13 @@ export interface KeyValueLimits {
   /** The largest answer to a range query. A larger first entry is still returned. @units bytes @default 1 MiB */
   readonly answerBytesMax: number;
   /**
-   * How many recent changes are kept for watches. The keys alone are kept for 16 times as many, so that a watch can skip changes to other keys.
+   * How many recent changes are kept for watches. Raise `changesBytesMax` with it. The keys alone are kept for 16 times
+   * as many, so that a watch can skip changes to other keys.
    *
    * @default 4096
    */
   readonly changesMax: number;
-  /** The total size of those changes. @units bytes @default 4 MiB */
+  /** The total size of those changes. Each counts as its key, its value and 64 bytes. @units bytes @default 4 MiB */
   readonly changesBytesMax: number;
 }
 
@@ -109,11 +110,12 @@ export function entryOf(state: KeyValueState, key: string): KeyValueEntry | null
 
 /** Yields the changes after a revision, oldest first. */
 export function* changesAfter(state: KeyValueState, after: number): Generator<KeyValueChange, void> {
-  for (const change of state.changes.after(after)) {
-    const { key, revision } = change;
-    if ('value' in change) yield { kind: 'put', key, value: change.value, revision };
-    else yield { kind: 'delete', key, revision };
-  }
+  for (const change of state.changes.after(after)) yield changeOf(change);
+}
+
+export function changeOf(change: StoredEntry | Deletion): KeyValueChange {
+  const { key, revision } = change;
+  return 'value' in change ? { kind: 'put', key, value: change.value, revision } : { kind: 'delete', key, revision };
 }
 
 export function put(

@@ -13,9 +13,10 @@ import type { Applying, StateMachine } from '../state-machine.ts';
 import { isOneBatch } from './batches.ts';
 import { fingerprintsAt, hasOtherHistory } from './fingerprints.ts';
 import { digestItems, growsState } from './key-value-checks.ts';
+import { KEY_VALUE_RESULTS } from './key-value-results.ts';
 import { restored, snapshotOf } from './key-value-snapshot.ts';
 import {
-  changesAfter,
+  changeOf,
   emptyStore,
   endLease,
   entryOf,
@@ -47,6 +48,9 @@ import {
   shown,
 } from './validation.ts';
 
+/** A longer history than the default one is read in several answers. @units bytes */
+const CHANGES_ANSWER_BYTES_MAX = KEY_VALUE_DEFAULTS.changesBytesMax;
+
 /**
  * Returns the key-value state machine.
  *
@@ -74,8 +78,7 @@ export function keyValue(
   };
   const hooks: MachineHooks<KeyValueState> = {
     isUpgraded: ({ batches }) => batches !== undefined,
-    // Other results may hold stored values.
-    isDetached: ({ kind }: KeyValueResult) => kind === 'put' || kind === 'deleted',
+    immutableResults: KEY_VALUE_RESULTS,
     extended: { replaces: apply, apply: applyAny },
   };
   return trustMethods({
@@ -231,12 +234,14 @@ function changes(
     ...(joined.length > 0 && { joined }),
   });
   const most = Math.min(limit ?? answerMax, answerMax);
-  for (const change of changesAfter(state, after)) {
+  let bytes = 0;
+  for (const change of state.changes.after(after)) {
     if (!isInRange(change.key)) continue;
     const previous = found.at(-1)?.revision ?? 0;
+    bytes += change.bytes;
     if (isBatched && isOneBatch(state, previous, change.revision)) joined.push(change.revision);
-    else if (found.length >= most) return upTo(previous);
-    found.push(change);
+    else if (found.length >= most || (found.length > 0 && bytes > CHANGES_ANSWER_BYTES_MAX)) return upTo(previous);
+    found.push(changeOf(change));
   }
   return upTo(state.revision);
 }

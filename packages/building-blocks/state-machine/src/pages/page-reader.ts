@@ -27,6 +27,11 @@ export class PageReader extends PartsReader {
     return Object.fromEntries(fields) as Fields;
   }
 
+  /** Reads a `Uint8Array` as a view. */
+  readBytes(): Uint8Array {
+    return this.reader.bytesInPlace();
+  }
+
   *readMap<Value>(): Generator<void, Map<string, Value>, void> {
     const map = new Map<string, Value>();
     for (let left = this.beginMap(); left > 0; left--) {

@@ -5,6 +5,19 @@
  * table points to the next. Once one is in the old generation, all its successors and their results survive until a
  * full collection.
  */
+import type { Ticks } from '@troupe/protocol';
+
+/** @internal */
+export interface Session<Result> {
+  activeAt: Ticks;
+  readonly replies: Replies<Reply<Result>>;
+}
+
+export const MALFORMED_RESULT = { kind: 'session-refused', reason: 'malformed-result' } as const;
+
+/** The kept reply of an applied command. */
+export type Reply<Result> = { readonly kind: 'done'; readonly result: Result } | typeof MALFORMED_RESULT;
+
 const SLOTS_MIN = 16;
 
 export class Replies<Reply extends object> {

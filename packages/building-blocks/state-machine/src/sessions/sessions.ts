@@ -9,11 +9,12 @@
  * @paper Ongaro's thesis §6.3
  */
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
-import { applyOf, isDetachedOf } from '../machine-hooks.ts';
-import { pagesAround, trustMethods } from '../pages/paged-snapshots.ts';
-import { plainCopy } from '../plain/plain-data.ts';
+import { applyOf, immutableResultsOf } from '../machine-hooks.ts';
+import { trustMethods } from '../pages/paged-snapshots.ts';
+import { plainCopy, plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
-import { Replies } from './replies.ts';
+import { MALFORMED_RESULT, Replies, type Reply, type Session } from './replies.ts';
+import { sessionSnapshots } from './session-snapshots.ts';
 
 /** A command of a machine wrapped by `withSessions`. */
 export type SessionCommand<Command> =
@@ -67,18 +68,6 @@ export const SESSION_DEFAULTS = {
   repliesMax: 16_384,
 } as const satisfies SessionOptions;
 
-/** @internal */
-interface Session<Result> {
-  activeAt: Ticks;
-  readonly replies: Replies<Reply<Result>>;
-}
-
-/** The kept reply of an applied command. */
-type Reply<Result> = Done<Result> | typeof MALFORMED_RESULT;
-type Done<Result> = Extract<SessionResult<Result>, { kind: 'done' }>;
-
-const MALFORMED_RESULT = { kind: 'session-refused', reason: 'malformed-result' } as const;
-
 /** The state of a machine wrapped by `withSessions`. */
 export interface Sessions<State, Result> {
   inner: State;
@@ -87,8 +76,6 @@ export interface Sessions<State, Result> {
   /** The log time at which idle sessions were last dropped. */
   time: Ticks;
 }
-
-const FORMAT = 'sessions 1';
 
 /** @internal */
 export interface SessionMachine<State, Command, Query, Result, Answer>
@@ -114,11 +101,24 @@ export function withSessions<State, Command, Query, Result, Answer>(
   machine: StateMachine<State, Command, Query, Result, Answer>,
   options: Partial<SessionOptions> = {},
 ): SessionMachine<State, Command, Query, Result, Answer> {
+  return sessionMachine(machine, options, false);
+}
+
+/**
+ * Like `withSessions`.
+ *
+ * @param mayShare whether a result may share values with the state. The caller must then never mutate a result.
+ */
+export function sessionMachine<State, Command, Query, Result, Answer>(
+  machine: StateMachine<State, Command, Query, Result, Answer>,
+  options: Partial<SessionOptions>,
+  mayShare: boolean,
+): SessionMachine<State, Command, Query, Result, Answer> {
   const { lifetimeTicks, sessionsMax, repliesMax } = { ...SESSION_DEFAULTS, ...options };
   for (const [name, bound] of Object.entries({ lifetimeTicks, sessionsMax, repliesMax }))
     assertOption(Number.isSafeInteger(bound) && bound > 0, `${name} to be a positive integer`, bound);
   const applyInner = applyOf(machine);
-  const isDetached = isDetachedOf(machine);
+  const immutableResults = immutableResultsOf(machine);
 
   return trustMethods({
     create: () => ({ inner: machine.create(), sessions: new Map(), time: 0 as Ticks }),
@@ -152,12 +152,7 @@ export function withSessions<State, Command, Query, Result, Answer>(
         isNatural(sequence) ? applyOnce(state, session, sequence, command, at) : refused('malformed-command');
     },
     query: (state, query) => notAwaited(machine.query(state.inner, query)),
-    ...pagesAround(
-      machine,
-      FORMAT,
-      ({ inner, sessions }: Sessions<State, Result>) => [[rowsOf(sessions)], inner] as const,
-      ([rows], inner) => ({ inner, sessions: sessionsOf(rows), time: 0 as Ticks }),
-    ),
+    ...sessionSnapshots<State, Result>(machine, () => (mayShare ? immutableResults()?.deduplicator() : undefined)),
   });
 
   function passTime(state: Sessions<State, Result>, time: Ticks): void {
@@ -180,9 +175,17 @@ export function withSessions<State, Command, Query, Result, Answer>(
     if (known !== undefined) return known;
     if (sequence - replies.answeredBelow >= repliesMax) return refused('too-many-unanswered');
     const result = applyInner(state.inner, command, at);
-    const reply: Reply<Result> = isDetached(result) ? { kind: 'done', result } : replyWithCopy(result);
+    const reply = replyWith(result);
     replies.set(sequence, reply);
     return reply;
+  }
+
+  function replyWith(result: Result): Reply<Result> {
+    const immutable = immutableResults();
+    if (immutable?.isFlat(result)) return { kind: 'done', result };
+    if (immutable === undefined || !mayShare) return replyWithCopy(result);
+    // A stored value may be nested too deeply to be part of a result.
+    return plainSize(result) === null ? MALFORMED_RESULT : { kind: 'done', result };
   }
 }
 
@@ -200,26 +203,6 @@ function replyWithCopy<Result>(result: Result): Reply<Result> {
 function notAwaited<T>(given: T): T {
   if (given instanceof Promise) given.catch(() => {});
   return given;
-}
-
-type SessionRow<Result> = [id: number, activeAt: Ticks, answeredBelow: number, replies: [number, Result?][]];
-
-function rowsOf<Result>(sessions: ReadonlyMap<number, Session<Result>>): SessionRow<Result>[] {
-  return [...sessions].map(([id, { activeAt, replies }]) => [
-    id,
-    activeAt,
-    replies.answeredBelow,
-    Array.from(replies.all(), ([sequence, reply]) => (reply.kind === 'done' ? [sequence, reply.result] : [sequence])),
-  ]);
-}
-
-function sessionsOf<Result>(rows: readonly SessionRow<Result>[]): Map<number, Session<Result>> {
-  return new Map(
-    rows.map(([id, activeAt, answeredBelow, replies]) => [
-      id,
-      { activeAt, replies: repliesOf(answeredBelow, replies) },
-    ]),
-  );
 }
 
 function expire(sessions: Map<number, { readonly activeAt: Ticks }>, time: Ticks, lifetime: Ticks): void {
@@ -251,14 +234,6 @@ function enter<Result>(
   const session = touch(sessions, id, time);
   session?.replies.forget(answeredBelow);
   return session;
-}
-
-function repliesOf<Result>(answeredBelow: number, rows: SessionRow<Result>[3]): Replies<Reply<Result>> {
-  const replies = new Replies<Reply<Result>>();
-  replies.forget(answeredBelow);
-  for (const row of rows)
-    replies.set(row[0], row.length === 1 ? MALFORMED_RESULT : { kind: 'done', result: row[1] as Result });
-  return replies;
 }
 
 const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
