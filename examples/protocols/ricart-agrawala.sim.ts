@@ -27,4 +27,13 @@ export const bugs = [
     what: 'a member that restarts keeps its tickets',
     inject: () => on(protocol({ ...definition, start() {} })),
   },
+  {
+    id: 'lock-in-request',
+    what: 'the generator of a request holds the lock, so a timeout leaves it taken',
+    inject: () => {
+      const generate = numbers.definition.upon?.issue as never;
+      const leaking = protocol({ ...numbers.definition, on: { generate } });
+      return simulation(leaking, UNIQUE_IDS, { needsAll: true });
+    },
+  },
 ];

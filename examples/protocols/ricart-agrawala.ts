@@ -1,6 +1,6 @@
 /**
  * Mutual exclusion without a coordinator. A client calls `acquire` and then `release` at one member, with a name of its
- * own. It releases also after an `acquire` that timed out.
+ * own. It releases also after an `acquire` that timed out or was aborted.
  *
  * It assumes that a member that crashes restarts, because every member must permit each entry. It also assumes that a
  * client crashes with its member, because the restart releases the lock.
@@ -48,17 +48,22 @@ export const numbers = protocol({
   name: 'numbers',
   uses: { mutex },
   init: () => ({ last: 0 }),
-  reads: { get: (state) => state.last },
+  reads: { get: (state) => state.last, issue: (): number => 0 },
   writes: { raise: (state, last: number) => (state.last = Math.max(state.last, last)) },
-  on: {
-    *generate({ mutex, at, id }) {
-      yield* mutex.acquire(id);
-      const number = (yield* at(0).get()) + 1;
-      yield* at(0).raise(number);
-      yield* mutex.release(id);
-      return number;
+  upon: {
+    // A client that gives up ends the generator in `on`, without `finally`. This one continues, and frees the lock.
+    *issue({ mutex, at, id }) {
+      try {
+        yield* mutex.acquire(id);
+        const number = (yield* at(0).get()) + 1;
+        yield* at(0).raise(number);
+        return number;
+      } finally {
+        yield* mutex.release(id);
+      }
     },
   },
+  on: { generate: ({ local }) => local.issue() },
 });
 
 export const Numbers = defineProtocol(import.meta, 'Numbers', numbers);

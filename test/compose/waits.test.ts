@@ -145,6 +145,27 @@ describe('parallel and race', () => {
   ])('reject a mistake (%#)', (run, text) => {
     expect(resultOf(run).error.message).toContain(text);
   });
+
+  it.each<Run>([
+    ({ sleep }) => sleep(100),
+    ({ race, sleep }) => race([sleep(100)]),
+    function* ({ sleep }) {
+      try {
+        yield* sleep(100);
+      } catch {}
+    },
+  ])('reject a loser that is used again (%#)', (create) => {
+    for (const isInRace of [true, false]) {
+      const reply = resultOf(function* (context) {
+        const { race, local } = context;
+        const loser = create(context);
+        yield* race([local.total(), loser]);
+        yield* isInRace ? race([local.total(), loser]) : loser;
+      });
+      expect(reply.error).toMatchObject({ code: 'TROUPE_DEFINITION_INVALID' });
+      expect(reply.error.message).toContain('a branch that race or parallel had ended');
+    }
+  });
 });
 
 describe('a quorum with a test', () => {
@@ -157,6 +178,17 @@ describe('a quorum with a test', () => {
     expect(resultOf(({ majority }) => majority.status(undefined, { same: ({ view }) => view })).value).toEqual(last);
     const where = (_: unknown, member: string) => member !== n1 || JSON.parse('{');
     expect(resultOf(({ majority }) => majority.status(undefined, { where })).value).toEqual(last);
+  });
+
+  it('is named as the cause if it changes a variable that a replay needs', async () => {
+    function* generate({ majority, local, id }: Context) {
+      let count = 0;
+      yield* majority.total(undefined, { where: () => ++count > 0 });
+      yield* local.add(count);
+      return id;
+    }
+    const core = protocol({ ...base.definition, on: { generate } });
+    expect(await violationOf(simulation(core, UNIQUE_IDS), 30)).toContain('A replay skips the functions of where');
   });
 
   it('throws once no quorum is possible', () => {

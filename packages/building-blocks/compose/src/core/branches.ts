@@ -16,7 +16,13 @@ export interface BranchRunner {
   begin(wait: unknown): number;
   /** Removes that round, if it is still in flight. */
   cancel(position: number): void;
+  /** Returns the error that ends the task, even if the generator catches it. */
+  invalid(problem: string): Error;
 }
+
+/** The mistake of continuing a branch that has been ended. Its wait then has no reply. */
+export const REUSED_BRANCH =
+  'waited again for a branch that race or parallel had ended. Create the call again, or for one deadline write race([loop(), sleep(ticks)])';
 
 /** Its result is the position and the reply of the round that has ended. */
 export const NEXT_BRANCH: Wait = {
@@ -37,7 +43,11 @@ type Continuations = Map<number, Continuation>;
 export function* join(runner: BranchRunner, created: Wait, branches: Waiting<unknown>[]): Waiting<unknown> {
   runner.claim(created);
   const fork = new Fork(runner, branches, created.handler === 'race');
-  if (runner.isInBranch) return yield fork;
+  if (runner.isInBranch) {
+    const value = yield fork;
+    if (!fork.isDecided) throw runner.invalid(REUSED_BRANCH);
+    return value;
+  }
   const waiting: Continuations = new Map();
   let outcome = fork.start(waiting, (last) => (outcome = last));
   while (outcome === undefined) {
@@ -63,6 +73,10 @@ class Fork {
     this.#runner = runner;
     this.#branches = branches;
     this.#isRace = isRace;
+  }
+
+  get isDecided(): boolean {
+    return this.#outcome !== undefined;
   }
 
   /** Runs every branch until it first waits. Returns the outcome if that decides it, and otherwise calls `onEnd` later. */

@@ -10,6 +10,7 @@ import type { Group } from './definition.ts';
 import { findTests } from './execution.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
+import { firstRequestIdOf } from './parts.ts';
 import { ReactingCalls, reportKeptReplies } from './reactions.ts';
 import { evaluate, hold } from './rounds.ts';
 import { keepSession, sessionOf } from './sessions.ts';
@@ -36,6 +37,7 @@ export function beginIncarnation(step: Step): void {
     else if (typeof unsaved === 'number' && unsaved !== program.code) reportEdit(out, self);
   }
   state.incarnation += 1 + (drawNonce(out) % INCARNATION_STEP_MAX);
+  if (state.parts !== undefined) state.firstRequestId = firstRequestIdOf(state.incarnation);
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
 }
 

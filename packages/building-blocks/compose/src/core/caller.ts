@@ -24,8 +24,10 @@ const TIMEOUT_DEFAULT = 10_000;
 /** A call is retransmitted after 2, 4, 8 and so on periods, and at least this often. */
 const BACKOFF_PERIODS_MAX = 32;
 
-export function onRequest(step: Step, { id, request }: RequestEvent<HandlerRequest>): void {
-  const { handler, timeout = TIMEOUT_DEFAULT } = request ?? {};
+type TaskRequest = Required<HandlerRequest> & { readonly token?: string | undefined };
+
+export function onRequest(step: Step, { id, request }: RequestEvent<HandlerRequest & Pick<Task, 'token'>>): void {
+  const { handler, timeout = TIMEOUT_DEFAULT, token } = request ?? {};
   let payload = request?.payload;
   try {
     if (!has(step.program.on, handler)) throw unknownHandler(handler, step.program.on);
@@ -35,7 +37,7 @@ export function onRequest(step: Step, { id, request }: RequestEvent<HandlerReque
   } catch (error) {
     return step.out.reply(id, failed(error, handler));
   }
-  startTask(step, { handler, payload, timeout }, id, false);
+  startTask(step, { handler, payload, timeout, token }, id, false);
 }
 
 function overloaded(): TroupeError {
@@ -43,9 +45,10 @@ function overloaded(): TroupeError {
   return new TroupeError('TROUPE_SERVICE_OVERLOADED', message);
 }
 
-export function startTask(step: Step, request: Required<HandlerRequest>, id: RequestId | null, isTimer: boolean): void {
+export function startTask(step: Step, request: TaskRequest, id: RequestId | null, isTimer: boolean): void {
   const { state } = step;
   const task = addTask(step, request, id, isTimer);
+  if (request.token !== undefined) task.token = request.token;
   if (state.tasks.size <= UNBATCHED_MAX) startQueued(step);
   else if (task.number === state.firstQueued) step.out.send(state.self, 'start-queued');
 }
@@ -111,6 +114,16 @@ export function onAbandon(step: Step, id: unknown): void {
   if (task === undefined) return;
   discard(step, task);
   for (const [sequence] of roundsOf(step.state, task)) cancelRound(step, task, sequence);
+}
+
+/** Ends the generator of a request whose client's signal has aborted. The reply lets the host forget that request. */
+export function onCancel(step: Step, id: RequestId | null, token: unknown): void {
+  const task = step.state.tasks.values().find((each) => each.token !== undefined && each.token === token);
+  if (task !== undefined) {
+    cancelRound(step, task, task.round);
+    endTask(step, task, timedOut(task.handler, step.now - task.startedAt, []));
+  }
+  step.out.reply(id, { value: undefined });
 }
 
 export function onAnswers(step: Step, from: NodeId, { incarnation, answers }: Answers): void {

@@ -1,6 +1,6 @@
 /** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
 import { assertOption, type NodeId } from '@troupe/protocol';
-import { type BranchRunner, join } from './branches.ts';
+import { type BranchRunner, join, REUSED_BRANCH } from './branches.ts';
 import type { GeneratorContext, MemberCallOptions, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
@@ -237,7 +237,7 @@ export class Context implements Api {
 
   #wait(wait: Wait, isSingle: boolean): Waiting<unknown> {
     this.#runner.create(wait);
-    return wait.part === undefined ? waitFor(wait, isSingle) : waitForPart(wait);
+    return wait.part === undefined ? waitFor(this.#runner, wait, isSingle) : waitForPart(this.#runner, wait);
   }
 }
 
@@ -252,14 +252,19 @@ function timeoutOf(options: MemberCallOptions | undefined): number {
   return timeout;
 }
 
-function* waitFor(wait: Wait, isSingle: boolean): Waiting<unknown> {
-  const reply = (yield wait) as HandlerReply<unknown[]>;
+function replyIn(runner: Runner, received: unknown): HandlerReply<unknown[]> {
+  if (received === undefined) throw runner.invalid(REUSED_BRANCH);
+  return received as HandlerReply<unknown[]>;
+}
+
+function* waitFor(runner: Runner, wait: Wait, isSingle: boolean): Waiting<unknown> {
+  const reply = replyIn(runner, yield wait);
   if ('error' in reply) throw errorOf(reply.error);
   return copy(isSingle ? reply.value[0] : reply.value);
 }
 
-function* waitForPart(wait: Wait): Waiting<unknown> {
-  const reply = partReply((yield wait) as HandlerReply);
+function* waitForPart(runner: Runner, wait: Wait): Waiting<unknown> {
+  const reply = partReply(replyIn(runner, yield wait));
   if ('error' in reply) throw errorOf(reply.error);
   return reply.value;
 }

@@ -18,6 +18,7 @@ import { copyData } from './table/values.ts';
 const ACTIONS_MAX = 10_000;
 const ENDLESS = `made more than ${ACTIONS_MAX} calls. Use a timer for endless work`;
 const IMPURE = 'used its context within until, where or same. Take the value before the wait, or pass { timeout }';
+const SKIPPED_TESTS = ' A replay skips the functions of where, same and until, so they must not change a variable.';
 
 const executions = new WeakMap<Map<number, Task>, Map<Task, Execution>>();
 
@@ -94,15 +95,15 @@ class Execution implements Runner {
   }
 
   create(wait: Wait): void {
-    if (this.isTesting) throw this.#invalid(IMPURE);
+    if (this.isTesting) throw this.invalid(IMPURE);
     if (this.#created === undefined) this.#created = wait;
-    else if ((this.#moreCreated ??= new Set()).add(wait).size > ACTIONS_MAX) throw this.#invalid(ENDLESS);
+    else if ((this.#moreCreated ??= new Set()).add(wait).size > ACTIONS_MAX) throw this.invalid(ENDLESS);
   }
 
   claim(wait: unknown): void {
     if (wait !== undefined && wait === this.#created) this.#created = undefined;
     else if (!this.#moreCreated?.delete(wait as Wait))
-      throw this.#invalid('used yield. Use yield* on a call or on sleep');
+      throw this.invalid('used yield. Use yield* on a call or on sleep');
   }
 
   begin(wait: Wait): number {
@@ -119,7 +120,7 @@ class Execution implements Runner {
   }
 
   perform<T>(input: readonly unknown[], effect: () => T): T {
-    if (this.isTesting) throw this.#invalid(IMPURE);
+    if (this.isTesting) throw this.invalid(IMPURE);
     const action = this.#next(input);
     action.reply ??= { value: effect() };
     return (action.reply as { readonly value: T }).value;
@@ -175,7 +176,7 @@ class Execution implements Runner {
     if (recorded !== undefined && fingerprint(recorded.input) !== fingerprint(input))
       throw this.#differs(recorded, textOf(input));
     if (recorded !== undefined) return recorded;
-    if (history.length - this.#uncounted >= ACTIONS_MAX) throw this.#invalid(ENDLESS);
+    if (history.length - this.#uncounted >= ACTIONS_MAX) throw this.invalid(ENDLESS);
     const action = { input, reply: null };
     history.push(action);
     return action;
@@ -183,11 +184,10 @@ class Execution implements Runner {
 
   #mustHaveWaited(): void {
     const wait = this.#created ?? this.#moreCreated?.values().next().value;
-    if (wait !== undefined)
-      throw this.#invalid(`did not wait for '${nameOf(wait)}'. Put yield* before it, or use tell`);
+    if (wait !== undefined) throw this.invalid(`did not wait for '${nameOf(wait)}'. Put yield* before it, or use tell`);
   }
 
-  #invalid(problem: string): TroupeError {
+  invalid(problem: string): TroupeError {
     return (this.#mistake ??= new TroupeError(
       'TROUPE_DEFINITION_INVALID',
       `The generator '${this.task.handler}' ${problem}.`,
@@ -195,8 +195,11 @@ class Execution implements Runner {
   }
 
   #differs({ input }: Action, instead: string): TroupeError {
-    const { handler } = this.task;
-    const message = `The generator '${handler}' is not deterministic. With the same answers, ${textOf(input)} became ${instead}. Use only its arguments, and take time and randomness from its context.`;
+    const { handler, history } = this.task;
+    const hasTests = history.some(
+      ({ input }) => 'kind' in input && (input.kind === 'tested' || input.kind === 'until'),
+    );
+    const message = `The generator '${handler}' is not deterministic. With the same answers, ${textOf(input)} became ${instead}. Use only its arguments, and take time and randomness from its context.${hasTests ? SKIPPED_TESTS : ''}`;
     return (this.#mistake ??= composeError('TROUPE_PROTOCOL_NONDETERMINISTIC', message, { data: { handler } }));
   }
 }

@@ -59,6 +59,9 @@ export const FORMAT = 1;
 /** The handler of the request that stores a member's state before a clean stop. */
 export const SAVE = 'troupe/save';
 
+/** The handler of the request that ends the generator of the request whose `token` is the payload. */
+export const CANCEL = 'troupe/cancel';
+
 export function mustHaveFormat({ format }: { readonly format: number }): void {
   if (format === FORMAT) return;
   const message = `The stored state has format ${format}, and this release reads format ${FORMAT}. Start it with the release and the protocol that wrote it.`;

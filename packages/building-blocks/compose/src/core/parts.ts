@@ -4,6 +4,7 @@
  */
 import {
   type AnyShape,
+  assertSynchronous,
   type Effects,
   type Event,
   type KeyedName,
@@ -53,15 +54,26 @@ export function stepPart(step: Step, name: string, event: Event<AnyShape>): void
   const part = program.parts[name] as Part;
   if (part.definition !== undefined) return part.step(state.parts?.[name], event, new NamedPort(step, name));
   const port = new CorePort(step, name, part);
-  part.step(state.parts?.[name], event, needsCopies(part) ? new CopyingPort().onto(port) : port);
+  const effects = needsCopies(part) ? new CopyingPort().onto(port) : port;
+  assertSynchronous(part.step(state.parts?.[name], event, effects), part.name);
 }
+
+/**
+ * A core may store or send its request ids, so each incarnation needs its own range of integers. Multiplying by the
+ * golden ratio keeps the ranges of incarnations that differ by `d` about `2 ** 51 / d` apart, or more.
+ *
+ * @paper Knuth: The art of computer programming, volume 3, §6.4 (Fibonacci hashing)
+ */
+export const firstRequestIdOf = (incarnation: number): number =>
+  Number(BigInt.asUintN(52, BigInt(incarnation) * 0x9e3779b97f4a7n));
 
 /** Passes the call of a round to its part. */
 export function callPart(step: Step, task: Task, id: number, { wait, branch }: Round): void {
   const { now, program, state } = step;
   const name = wait.part as string;
   const payload = unpack(wait.payload);
-  if (program.parts[name]?.definition === undefined) return deferPartRequest(step, name, id, payload);
+  if (program.parts[name]?.definition === undefined)
+    return deferPartRequest(step, name, (state.firstRequestId ?? 0) + id, payload);
   // The part stops working on the call when this task has stopped waiting.
   const timeout = Math.max(0, Math.min(wait.timeout, task.startedAt + task.timeout - now));
   const request = { handler: wait.handler, payload, timeout };
@@ -134,7 +146,10 @@ class NamedPort extends PartPort {
 /** The port of a core that has no handlers. Its indications start the generator in `upon` that has its name. */
 class CorePort extends NamedPort {
   override reply(id: RequestId | null, reply: HandlerReply): void {
-    super.reply(id, typeof id === 'number' ? { value: reply } : reply);
+    if (typeof id === 'object') return super.reply(id, reply);
+    const { rounds, firstRequestId = 0 } = this.step.state;
+    if (typeof id === 'number' && rounds.get(id - firstRequestId)?.wait.part === this.name)
+      super.reply(id - firstRequestId, { value: reply });
   }
 
   override indicate(value: unknown): void {

@@ -8,6 +8,7 @@ import {
   oldestCallTo,
   onAbandon,
   onAnswers,
+  onCancel,
   onPeriod,
   onRequest,
   onRoundTimeout,
@@ -17,6 +18,7 @@ import {
 import { checksumOf } from './checksums.ts';
 import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Tables, Testable } from './definition.ts';
 import {
+  CANCEL,
   checkFields,
   checkHandlers,
   type Defined,
@@ -194,6 +196,7 @@ function dispatch(step: Step, event: Event<Member>): void {
       return beginIncarnation(step);
     case 'request':
       if (event.id === null && event.request?.handler === ABANDON) return onAbandon(step, event.request.payload);
+      if (event.request?.handler === CANCEL) return onCancel(step, event.id, event.request.payload);
       return event.request?.handler === SAVE ? onSave(step, event.id) : onRequest(step, event);
     case 'message': {
       const { from, message } = event;

@@ -136,6 +136,8 @@ export interface Task extends HandlerRequest {
   /** The rounds that its branches wait for, by their position in the history. */
   branches?: Map<number, number>;
   cause?: Cause;
+  /** Identifies a request whose client has a signal. */
+  token?: string;
 }
 
 /** @internal A call in flight. */
@@ -180,6 +182,8 @@ export interface MemberState<State = unknown> extends Stored<State> {
   readonly failing: Set<string>;
   /** The states of the protocols in `uses`, if there are any. */
   parts?: Readonly<Record<string, unknown>>;
+  /** A hand-written core in `parts` gets this plus the sequence number of a round as its request id. */
+  firstRequestId?: number;
   /** The rounds of `until` whose conditions have not held yet. */
   conditions?: Set<number>;
   /** The rounds of `send`, oldest first. */

@@ -22,6 +22,11 @@ export interface WorkloadOptions {
   readonly faults?: SomeFaults;
   /** The time without faults before the final calls, and the time that each later call gets. @default 2000 */
   readonly settleTicks?: number;
+  /**
+   * Whether some calls during the faults have a short timeout, which ends their generators. Pass false only if no client
+   * has a timeout or a signal. @default true
+   */
+  readonly clientTimeouts?: boolean;
 }
 
 /** What the observer of `simulation` records. */
@@ -39,6 +44,10 @@ export interface WorkloadHistory extends ClientHistory {
   };
   /** The message of the first failure other than a timeout or a `Refusal`. */
   defect: string | null;
+  /** The handler of each call that has a short timeout. */
+  timed?: Map<RequestId, string>;
+  /** The handlers whose generators a client's timeout has ended during the faults. */
+  expired?: Set<string>;
 }
 
 const SAFETY_TICKS = 1_000;
@@ -46,6 +55,8 @@ const CLIENTS = 3;
 const CALLS_PER_CLIENT = 16;
 /** A client makes its next call if it has no reply after this many ticks. */
 const CLIENT_TIMEOUT = 300;
+/** In half of the runs, one call in `oneIn` has a timeout of fewer than `ticks`. */
+const SHORT_TIMEOUTS = { oneIn: 6, ticks: 100 } as const;
 const KEYS = ['a', 'b'] as const;
 /** Total order needs a leader. The explorer branches on every possible election timeout, so that is short. */
 const SHORT_ELECTIONS = {
@@ -55,8 +66,8 @@ const SHORT_ELECTIONS = {
 
 /**
  * Creates a simulation of a core from `protocol` or `replicated`. Clients call random members under crashes, power losses,
- * disk faults and partitions. The results must pass the workload's check, and in the end every handler must
- * answer.
+ * disk faults and partitions, and some of their calls time out. The results must pass the workload's check, and in the end
+ * every handler must answer.
  *
  * Make it a module's default export, for `troupe sim` and `troupe explore`. Spread it to replace any field.
  *
@@ -69,14 +80,19 @@ export function simulation<S extends HandlerShape>(
 ): Simulation<S, WorkloadHistory> {
   mustBe(typeof core?.step === 'function', 'a core, such as the result of protocol or replicated', core);
   const handlers = handlersOf(workload);
-  mustHaveOnly('simulation', options, ['nodes', 'needsAll', 'faults', 'settleTicks']);
+  mustHaveOnly('simulation', options, ['nodes', 'needsAll', 'faults', 'settleTicks', 'clientTimeouts']);
   const { nodes = [3, 5], needsAll = workload.isEventual === true, faults, settleTicks = 2_000 } = options;
   if (typeof needsAll !== 'boolean') throw optionInvalid('needsAll', 'true or false', needsAll);
+  const { clientTimeouts = true } = options;
+  if (typeof clientTimeouts !== 'boolean') throw optionInvalid('clientTimeouts', 'true or false', clientTimeouts);
   if (!Number.isSafeInteger(settleTicks) || settleTicks < 1)
     throw optionInvalid('settleTicks', 'a positive integer', settleTicks);
   const finalAt = SAFETY_TICKS + settleTicks;
-  const schedule = { finalAt, probeAt: finalAt + settleTicks };
   const nested = nestedCores(core);
+  // A table ignores the timeout of a request.
+  const hasTimeouts = clientTimeouts && nested[0]?.table === undefined;
+  const schedule = { finalAt, probeAt: finalAt + settleTicks, hasTimeouts };
+  const advice = ({ expired }: WorkloadHistory): string => adviceOf(needsAll, settleTicks, expired);
   const elections = nested.filter(({ table }) => table).length;
   const mayWait = waitCheckOf(workload);
   const requestOf: RequestOf = (index, n, key) => {
@@ -113,18 +129,18 @@ export function simulation<S extends HandlerShape>(
         observed.finals
           .values()
           .every((reply) => reply !== null && ('value' in reply || (!workload.isEventual && isRefusal(reply)))) ||
-        `A call got no result after the faults had ended. If the protocol needs all members, pass needsAll: true.${describeWaits(nested, nodes)}`,
-      'every handler answers in the end': ({ observed: { events, probes }, nodes }) =>
+        `A call got no result after the faults had ended. ${advice(observed)}${describeWaits(nested, nodes)}`,
+      'every handler answers in the end': ({ observed, observed: { events, probes }, nodes }) =>
         mayWait === undefined ||
         !probes?.unanswered.size ||
         mayWait(withWaits(events, probes.unanswered)) ||
-        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. If the protocol needs all members, pass needsAll: true.${describeWaits(nested, nodes)}`,
+        `These calls got no result after the faults had ended: ${[...probes.unanswered.values()].map((call) => call.join(' at ')).join(', ')}. Look for a deadlock. ${advice(observed)}${describeWaits(nested, nodes)}`,
       ...(nested.some(({ program }) => program?.start) && {
         'start ends at every running member': ({ nodes }) => {
           const waits = describeWaits(nested, nodes, ({ cause }) => cause?.kind === 'start');
           return (
             waits === '' ||
-            `The generator in start has not ended. Use a timer for work that may wait for ever, or send for a member that may stay down.${waits}`
+            `The generator in start has not ended. Use a timer for work that may wait for ever, or send for a member that may stay down. If it only needs more time, raise settleTicks.${waits}`
           );
         },
       }),
@@ -152,6 +168,18 @@ export function simulation<S extends HandlerShape>(
   return built as never;
 }
 
+/** Lists the possible reasons why a call got no result. */
+function adviceOf(needsAll: boolean, settleTicks: number, expired: ReadonlySet<string> | undefined): string {
+  const sentences: string[] = [];
+  if (expired !== undefined)
+    sentences.push(
+      `A client's timeout has ended a generator (${[...expired].join(', ')}), which runs no finally block. If it held a lock, move that work to a generator in upon.`,
+    );
+  if (!needsAll) sentences.push('If the protocol needs all members, pass needsAll: true.');
+  sentences.push(`If a call needs more than ${settleTicks} ticks, raise settleTicks.`);
+  return sentences.join(' ');
+}
+
 /** Completes the unanswered calls with the output `STILL_WAITING`. */
 function withWaits(
   events: ClientHistory['events'],
@@ -172,12 +200,19 @@ function answersAfterFaults(handler: string): [string, (view: { readonly observe
 interface Schedule {
   readonly finalAt: number;
   readonly probeAt: number;
+  readonly hasTimeouts: boolean;
 }
 
 type RequestOf = (handler: number, n: number, key: string) => HandlerRequest;
 
 function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handlers: number, schedule: Schedule): void {
   let n = 0;
+  // A recorded schedule without these choices gets 0 for them, and so replays without timeouts.
+  const hasTimeouts = schedule.hasTimeouts && world.choose('client timeouts', 2) === 1;
+  const timed = (request: HandlerRequest): HandlerRequest =>
+    hasTimeouts && world.choose('short timeout', SHORT_TIMEOUTS.oneIn) === 1
+      ? { ...request, timeout: world.choose('timeout length', SHORT_TIMEOUTS.ticks) }
+      : request;
   const call = (left: number): void => {
     if (left === 0 || world.now >= SAFETY_TICKS) return;
     let hasContinued = false;
@@ -188,7 +223,7 @@ function startClients(world: ClientWorld<AnyShape>, requestOf: RequestOf, handle
     };
     const node = world.nodes[world.choose('member', world.nodes.length)] as NodeId;
     const request = requestOf(world.choose('handler', handlers), ++n, KEYS[world.choose('key', KEYS.length)] as string);
-    const id = world.request(node, request, (reply: HandlerReply) => {
+    const id = world.request(node, timed(request), (reply: HandlerReply) => {
       if ('value' in reply) world.completed();
       next();
     });
@@ -229,6 +264,8 @@ function observerOf(
         history.probes ??= { from: history.events.length, unanswered: new Map(), answered: new Set() };
         history.probes.unanswered.set(occurrence.id, [occurrence.request.handler, occurrence.node]);
       } else if (occurrence.kind === 'request' && now >= finalAt) history.finals.set(occurrence.id, null);
+      if (occurrence.kind === 'request' && occurrence.request.timeout !== undefined)
+        (history.timed ??= new Map()).set(occurrence.id, occurrence.request.handler);
       noteCall<HandlerShape<never>>(history, occurrence, calls);
       if (occurrence.kind !== 'reply') return;
       const [probed] = history.probes?.unanswered.get(occurrence.id) ?? [];
@@ -238,6 +275,9 @@ function observerOf(
       }
       if (history.probes === undefined && history.finals.has(occurrence.id))
         history.finals.set(occurrence.id, occurrence.reply);
+      const timed = history.timed?.get(occurrence.id);
+      if (timed !== undefined && occurrence.reply.error?.code === 'TROUPE_PROTOCOL_TIMEOUT')
+        (history.expired ??= new Set()).add(timed);
       history.defect ??= defectIn(occurrence.reply) ?? null;
     },
   };

@@ -20,11 +20,16 @@ export function describeWaits(nested: readonly NestedCore[], nodes: Nodes, selec
       const part = path.length === 0 ? '' : ` of ${path.join('.')}`;
       for (const task of state.tasks.values().filter(selects))
         for (const [, round] of roundsOf(state, task))
-          lines.add(`\n${titleOf(task)}${part} at ${node.id} waits ${reasonOf(state, round)}`);
+          lines.add(`\n${titleOf(task)}${part} at ${node.id} waits ${reasonOf(state, round)}${limitOf(round)}`);
     }
   // A call that waits for other members is usually the effect, and a condition the cause.
   const sorted = [...lines].sort((a, b) => Number(b.includes(' waits until ')) - Number(a.includes(' waits until ')));
   return sorted.slice(0, LINES_MAX).join('') + (lines.size > LINES_MAX ? `\n… and ${lines.size - LINES_MAX} more` : '');
+}
+
+function limitOf({ wait: { timeout, members } }: Round): string {
+  if (timeout === Infinity) return '';
+  return members.length === 0 ? ` of ${timeout} ticks` : `, with a timeout of ${timeout} ticks`;
 }
 
 function reasonOf(state: MemberState, round: Round): string {

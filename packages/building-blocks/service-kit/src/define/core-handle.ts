@@ -8,7 +8,8 @@ import type { Lifetime } from '../lifetime.ts';
 import { limitedCall, memberStatuses } from '../limited-call.ts';
 import { seriesOf } from '../monitoring/service-monitor.ts';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT } from '../request-options.ts';
-import { Call } from './call.ts';
+import { Call, type CallPlan } from './call.ts';
+import { type Cancellation, runCancellable } from './cancellation.ts';
 import type { MemberStatus, Members } from './members.ts';
 import { serviceBackup } from './service-backup.ts';
 import { type IndicationListener, type Subscription, subscribe } from './subscription.ts';
@@ -32,7 +33,12 @@ export interface RepeatSettings<Request> {
   readonly isIdempotent?: (request: Request) => boolean;
 }
 
-type HandleSettings<Request> = RepeatSettings<Request> & { readonly service: string; readonly version: string };
+interface HandleSettings<Request> extends RepeatSettings<Request> {
+  readonly service: string;
+  readonly version: string;
+  /** @internal */
+  readonly cancellation?: Cancellation | undefined;
+}
 
 /** A handle to a service from `defineService`, returned by its `start` and `attach`. */
 export class CoreHandle<S extends CoreShape, Details = undefined> extends DurableHandle<
@@ -79,7 +85,7 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Durabl
     const plan = { request: copy, member: member as NodeId | undefined, timeout, signal, isReadOnly, isRepeatable };
     const { host } = this.#lifetime;
     const begin = host.now();
-    const reply = await new Call(this.#lifetime, this.#members, plan).run();
+    const reply = await this.#run(plan);
     if (!isReadOnly) this.#latency.observe(host.now() - begin);
     return reply as never;
   }
@@ -124,6 +130,13 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Durabl
   /** @internal */
   protected backupSource(): BackupSource {
     return serviceBackup(this.#members, this.#settings);
+  }
+
+  #run(plan: CallPlan): Promise<unknown> {
+    const run = (given: CallPlan): Promise<unknown> => new Call(this.#lifetime, this.#members, given).run();
+    const { cancellation } = this.#settings;
+    if (cancellation === undefined || plan.signal === undefined) return run(plan);
+    return runCancellable(this.#lifetime.host, this.#members, plan, cancellation, run);
   }
 
   #mustBeOpen(): void {
