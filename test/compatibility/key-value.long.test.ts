@@ -5,19 +5,18 @@ import { freePorts, hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createRoster, generateKeys } from 'troupe/pbft';
 import { expect, it, onTestFailed, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-const RELEASE = 'e4ddd791';
 const processes = ['a', 'b', 'c', 'd'];
 /** Raft, Paxos and PBFT in a cluster, and PBFT between parties. */
 const onAllEngines = (value: unknown) => Array(4).fill(value);
 
-it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
-  'raft, paxos, pbft: a key-value store rejects transactions until its member of 0.5 is upgraded (needs nats-server and Git)',
+it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
+  'raft, paxos, pbft: a key-value store runs transactions with a member of the previous release (needs nats-server and Git)',
   { tags: 'full', timeout: 600_000 },
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     await using broker = await startNats();
     using children = new DisposableStack();
     const keys = generateKeys({ nodes: processes });
@@ -44,28 +43,19 @@ it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
       await call(name, { ...shared, name, key: keys.privateKeys[processes.indexOf(name)] });
     }
     const eventually = (check: () => Promise<void>) => vi.waitFor(check, { timeout: 60_000, interval: 1_000 });
-    async function expectRejections(): Promise<void> {
-      const error = {
-        code: 'TROUPE_SERVICE_FEATURE_UNAVAILABLE',
-        kind: 'unavailable',
-        message: expect.stringContaining('runs an earlier release'),
-      };
-      for (const command of ['transact', 'deleteRange']) expect(await call('a', command)).toEqual(onAllEngines(error));
-    }
 
     await Promise.all(processes.map((name) => start(name, name === 'd' ? release.path : ROOT)));
     expect(await call('d', 'put')).toEqual(onAllEngines(1));
-    await eventually(expectRejections);
+    await eventually(async () => expect(await call('d', 'transact')).toEqual(onAllEngines(true)));
+    expect(await call('a', 'keys')).toEqual(onAllEngines('first,x,y'));
+    expect(await call('a', 'deleteRange')).toEqual(onAllEngines(2));
     expect(await call('a', 'leaseAndWatch')).toEqual(onAllEngines(1));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first'));
 
-    // A member that is down may return with the same release.
     await call('d', 'stop');
     running.get('d')?.kill('SIGKILL');
-    await expectRejections();
-
     await start('d', ROOT);
-    await eventually(async () => expect(await call('a', 'transact')).toEqual(onAllEngines(true)));
+    expect(await call('a', 'transact')).toEqual(onAllEngines(true));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first,x,y'));
     expect(await call('a', 'deleteRange')).toEqual(onAllEngines(2));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first'));

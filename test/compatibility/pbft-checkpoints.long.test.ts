@@ -5,18 +5,17 @@ import { freePorts, hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createRoster, generateKeys, PBFT_DEFAULTS, type PbftStatus } from 'troupe/pbft';
 import { expect, it, onTestFailed, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-const RELEASE = 'e4ddd791';
 const processes = ['a', 'b', 'c', 'd'];
 const INTERVAL = PBFT_DEFAULTS.checkpointInterval;
 
-it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
-  'pbft: a large store skips no checkpoint until its replica of 0.5 is upgraded (needs nats-server and Git)',
+it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
+  'pbft: a large store skips checkpoints together with a replica of the previous release (needs nats-server and Git)',
   { tags: 'full', timeout: 600_000 },
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     await using broker = await startNats();
     using children = new DisposableStack();
     const keys = generateKeys({ nodes: processes });
@@ -43,13 +42,13 @@ it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
       await call(name, { ...shared, name, key: keys.privateKeys[processes.indexOf(name)] });
     }
     /** Waits until all replicas of both groups have caught up, and checks how far they are past their checkpoints. */
-    const expectSkipping = (isSkipping: boolean) =>
+    const expectSkipping = () =>
       vi.waitFor(
         async () => {
           for (const statuses of (await call('a', 'status')) as PbftStatus[][]) {
             expect(statuses.map(({ index }) => index)).toEqual(processes.map(() => statuses[0]?.index));
             for (const { lastExecuted, stableCheckpoint, dropped } of statuses) {
-              expect(lastExecuted - stableCheckpoint >= INTERVAL).toBe(isSkipping);
+              expect(lastExecuted - stableCheckpoint).toBeGreaterThanOrEqual(INTERVAL);
               expect(dropped).not.toHaveProperty(['malformed message']);
             }
           }
@@ -60,13 +59,12 @@ it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
     await Promise.all(processes.map((name) => start(name, name === 'd' ? release.path : ROOT)));
     await call('d', 'load');
     await call('a', 'write');
-    await expectSkipping(false);
+    await expectSkipping();
 
     await call('d', 'stop');
     running.get('d')?.kill('SIGKILL');
     await start('d', ROOT);
-    await expectSkipping(false);
     await call('d', 'write');
-    await expectSkipping(true);
+    await expectSkipping();
   },
 );

@@ -3,20 +3,19 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { freePorts, hasNatsServer, startNats } from '@troupe/nats/testing';
 import { createRoster, generateKeys } from 'troupe/pbft';
-import { expect, it, onTestFailed, vi } from 'vitest';
+import { expect, it, onTestFailed } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-const RELEASE = '8e3a9c64';
 const processes = ['a', 'b', 'c', 'd'];
 const onAllEngines = (value: unknown) => Array(5).fill(value);
 
-it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
-  'compose: tables agree with members of 0.4, and take dates once those have left (needs nats-server and Git)',
+it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
+  'compose: tables agree with members of the previous release (needs nats-server and Git)',
   { tags: 'full', timeout: 600_000 },
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     await using broker = await startNats();
     using children = new DisposableStack();
     const keys = generateKeys({ nodes: processes });
@@ -60,12 +59,10 @@ it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
     // Neither release has a quorum alone.
     await Promise.all(processes.map((name) => start(name, name < 'c' ? ROOT : release.path)));
     await addThrough('abcd'.repeat(3));
-    expect(await call('a', ['add', new Date(1)])).toEqual(onAllEngines('TROUPE_NOT_PLAIN_DATA'));
+    for (const name of 'ac') expect(await call(name, ['add', new Date(1)])).toEqual(onAllEngines(++count));
     await replace('c', release.path);
     await replace('c', ROOT);
     await replace('d', ROOT);
-    const addDate = async () => expect(await call('a', ['add', new Date(1)])).toEqual(onAllEngines(expect.any(Number)));
-    await vi.waitFor(addDate, { timeout: 60_000, interval: 1_000 });
     expect(log).not.toMatch(/deterministic|differs/);
   },
 );

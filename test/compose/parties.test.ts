@@ -1,4 +1,4 @@
-/** The format of a table's calls among PBFT parties, which have no cluster that knows their releases. */
+/** The values in a table's calls among PBFT parties, of which one has never started. */
 import { deriveKeys } from '@troupe/pbft/internal';
 import { createSystem } from 'troupe';
 import { createRoster, type NamedKeys } from 'troupe/pbft';
@@ -47,29 +47,14 @@ it('a new group takes and returns dates while a party has never started, also ju
     }
   }));
 
-it('a call that waits for the first quorum ends with its timeout, and has no effect', () =>
-  withoutD(async (world) => {
-    for (const name of 'abc') await world.stop(name);
-    await world.start('a');
-    const put = world.call('a', ({ handle }) => handle.ask.put(['key', DATE], { timeout: 500 }));
-    await expect(put).rejects.toMatchObject({ code: 'TROUPE_PBFT_UNAVAILABLE' });
-    for (const name of 'bc') await world.start(name);
-    expect(await world.call('a', ({ handle }) => handle.ask.get('key', PATIENT))).toBeUndefined();
-  }));
-
-it('a group with calls in the earlier format names the party that has not answered, until it does', () =>
+it('a group with calls in the earlier format takes dates', () =>
   withoutD(async (world) => {
     // A call without a stamp has the format of release 0.4.
     await world.call('a', ({ handle }) => handle.propose({ handler: 'put', payload: ['old', 1] } as never, PATIENT));
     await world.restart('a');
     await world.call('a', async ({ handle: { ask } }) => {
-      const error = { code: 'TROUPE_SERVICE_FEATURE_UNAVAILABLE', kind: 'unavailable', data: { unreachable: ['d'] } };
-      await expect(ask.put(['key', DATE])).rejects.toMatchObject(error);
-      await expect(ask.put(['key', DATE])).rejects.toThrow('d has not answered');
+      expect(await ask.put(['key', DATE])).toEqual(DATE);
       await expect(ask.put(['key', () => {}])).rejects.toMatchObject({ code: 'TROUPE_NOT_PLAIN_DATA' });
-      expect(await ask.put(['key', 'plain'])).toBe('plain');
+      expect(await ask.get('old')).toBe(1);
     });
-    await world.upgrade('d', party);
-    await world.sleep(4_000);
-    expect(await world.call('a', ({ handle }) => handle.ask.put(['key', DATE]))).toEqual(DATE);
   }));

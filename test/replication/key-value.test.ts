@@ -68,8 +68,8 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('the key-value store of %s', (
 
         const controller = new AbortController();
         const { handle } = store;
-        const propose = handle.proposeSince.bind(handle);
-        handle.proposeSince = (...call) => propose(...call).finally(() => controller.abort());
+        const propose = handle.propose.bind(handle);
+        handle.propose = (...call) => propose(...call).finally(() => controller.abort());
         await expect(store.deleteRange({ prefix: 'k/' }, { signal: controller.signal })).rejects.toMatchObject({
           kind: 'outcome-unknown',
           data: { deleted: 1_000 },
@@ -146,22 +146,15 @@ it.each(['raft', 'paxos'] as const)(
 );
 
 describe('the key-value store of pbft parties', () => {
-  it('names a party that has never answered, and later needs no answer from it', () =>
+  it('runs transactions while a party has never started', () =>
     run(
       'pbft',
       async (world) => {
         const write = () =>
           world.call('a', (store) => Promise.all([store.transaction({ success: [put('x', 1)] }), store.put('x', 2)]));
-        const error = { code: 'TROUPE_SERVICE_FEATURE_UNAVAILABLE', kind: 'unavailable', data: { unreachable: ['d'] } };
-        await expect(write()).rejects.toMatchObject(error);
-        await expect(world.call('a', (store) => store.deleteRange({ prefix: '' }))).rejects.toMatchObject(error);
-        await world.upgrade('d', mainOf('pbft'));
-        await world.sleep(4_000);
-        await world.stop('d');
-        // The transaction waits for the parties' answers, and the put does not overtake it.
-        expect(await write()).toMatchObject([{ revision: 3 }, 4]);
+        expect(await write()).toMatchObject([{ revision: 2 }, 3]);
         await world.restart('a');
-        expect(await write()).toMatchObject([{ revision: 5 }, 6]);
+        expect(await write()).toMatchObject([{ revision: 4 }, 5]);
       },
       { d: async () => undefined },
     ));

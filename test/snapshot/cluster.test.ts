@@ -2,11 +2,10 @@ import { type CreateOptions, createSystem, type RefOf, type System, type SystemS
 import { nats } from 'troupe/nats';
 import type { ProcessWorld } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot, messagesNotBegun } from 'troupe/snapshot';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { eventually, newCluster, onEachBroker } from '../cluster/fixtures/systems.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { Branch, type BranchRef } from './fixtures/cluster-branch.ts';
-import { Shelf } from './fixtures/shop-v2.ts';
 
 const NAMES = ['a', 'b', 'c'];
 
@@ -65,21 +64,6 @@ describe('in simulated processes', () => {
       await scenario(world);
     });
   }
-
-  it('sends a state with a version to no process of release 0.5', () =>
-    inBank(async (world) => {
-      const { featureLevel } = await world.call('c', async (system) => {
-        await system.spawn(Shelf);
-        return {
-          featureLevel: vi.spyOn(system.kernel.nodes.remote as { featureLevel: number }, 'featureLevel', 'get'),
-        };
-      });
-      featureLevel.mockReturnValue(3);
-      await expect(take(world, true)).rejects.toThrow(/Its state has a version. Upgrade every process/);
-      expect((await take(world, true, 'c')).actors).toContainEqual(expect.objectContaining({ version: 2 }));
-      featureLevel.mockRestore();
-      expect((await take(world, true)).actors).toContainEqual(expect.objectContaining({ version: 2 }));
-    }));
 
   async function whileTrading(cluster: boolean, more?: CreateOptions): Promise<SystemSnapshot> {
     let snapshot: SystemSnapshot | undefined;

@@ -7,16 +7,14 @@ import * as current from 'troupe/client';
 import { hasNatsServer, startNats } from 'troupe/nats/testing';
 import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
-import { checkOut, hasCommit } from '../compatibility/fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from '../compatibility/fixtures/releases.ts';
 import { until } from '../until.ts';
 import type { gateway } from './replica.fixture.ts';
 
-const RELEASE = '8e3a9c64';
-
-it.skipIf(!hasCommit(RELEASE) || !hasNatsServer())(
-  'forwards sessions to and from a replica of 0.4, for clients of both releases (needs nats-server and the Git history)',
+it.skipIf(!hasCommit(PREVIOUS_RELEASE) || !hasNatsServer())(
+  'forwards sessions to and from a replica of the previous release, for clients of both releases (needs nats-server and the Git history)',
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     cpSync(import.meta.dirname, join(release.path, 'test/web'), { recursive: true });
     await using broker = await startNats();
     using owned = new DisposableStack();
@@ -28,7 +26,7 @@ it.skipIf(!hasCommit(RELEASE) || !hasNatsServer())(
     const older = await start('older', join(release.path, 'test/web'));
     const newer = await start('newer', import.meta.dirname);
     const released: typeof current = await import(
-      pathToFileURL(join(release.path, 'packages/web/src/client/index.ts')).href
+      pathToFileURL(join(release.path, 'packages/applications/web/src/client/index.ts')).href
     );
     for (const [round, { createClient }] of [released, current].entries())
       for (const [home, other] of [

@@ -46,7 +46,6 @@ export class StoreEpisode {
       tickMilliseconds: TICK,
       propose: async (command) =>
         machine.apply(this.#state, command, { index: ++this.#commits, time: clock.now() / TICK } as never),
-      proposeSince: (_release, _action, command) => this.#handle.propose(command as never),
       onClose: () => new DisposableStack(),
       read,
       follow: (query, options = {}) => pollAnswers({ sleep }, POLL, (request) => read(query(), request), options),

@@ -26,7 +26,7 @@ import { HeldReplies } from './held-replies.ts';
 import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
 import { originAfter, type Predecessor } from './request-order.ts';
-import { isStaged, StagedTells, untilRowsTaken } from './staged-tells.ts';
+import { isStaged, StagedTells } from './staged-tells.ts';
 import { Fifo } from './work.ts';
 
 /** The most bytes of messages in the record, and in attachments. */
@@ -225,15 +225,12 @@ export class Outbox {
     this.inFlight.messages++;
     this.inFlight.bytes += message.size;
     const request = { type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT };
-    const deliver = (): Promise<{ value: unknown }> =>
-      routerFor(kernel, type).call(message.stepCall ? asStepTell(request, message, message.stepCall) : request);
-    const delayed = untilRowsTaken(this.activation, to, RECOVERY_DELAY)?.then((areTaken) =>
-      areTaken && !this.activation.isClosed ? deliver() : { value: 'retry' },
-    );
-    (delayed ?? deliver()).then(
-      ({ value }) => this.onAnswer(message, value, undefined),
-      (error: unknown) => this.onAnswer(message, 'retry', error),
-    );
+    routerFor(kernel, type)
+      .call(message.stepCall ? asStepTell(request, message, message.stepCall) : request)
+      .then(
+        ({ value }) => this.onAnswer(message, value, undefined),
+        (error: unknown) => this.onAnswer(message, 'retry', error),
+      );
   }
 
   private restore(messages: readonly Outgoing[]): void {

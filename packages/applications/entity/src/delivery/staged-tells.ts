@@ -1,6 +1,5 @@
 /** The rows that an entity's next save adds to the staging table. */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import { stagedRow } from '../data/staged-message.ts';
 import { channelOf, namespaceOf, partOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
@@ -8,21 +7,11 @@ import { type NewStagedRow, StagingLink } from '../store/postgres-staging.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { Receiver, Sender } from './parties.ts';
 
-/** Whether a tell is new work for a queue or a run on PostgreSQL. */
-function isNewWork({ kernel }: Sender | Receiver, from: string, to: string): boolean {
+/** Whether a tell becomes a row, because it is new work for a queue or a run on PostgreSQL. */
+export function isStaged({ kernel }: Sender | Receiver, from: string, to: string): boolean {
   const namespace = namespaceOf(to);
   if (namespace === 'entity' || namespace === namespaceOf(from)) return false;
   return partOf(kernel, StagingLink, namespace).target?.hasIntake === true;
-}
-
-/** Whether a tell becomes a row. Release 0.4 has no way for a run to take one. */
-export const isStaged = (entity: Sender | Receiver, from: string, to: string): boolean =>
-  isNewWork(entity, from, to) && (namespaceOf(to) === 'queue' || clusterSupports(entity.kernel, '0.5'));
-
-/** Keeps new work that cannot be staged behind its receiver's rows. Resolves with whether they were taken in time. */
-export function untilRowsTaken(sender: Sender, to: string, timeout: number): Promise<unknown> | undefined {
-  if (!isNewWork(sender, sender.id, to) || isStaged(sender, sender.id, to)) return undefined;
-  return untilTaken(sender.kernel, to, timeout);
 }
 
 export function untilTaken(kernel: Sender['kernel'], to: string, timeout: number): Promise<unknown> | undefined {

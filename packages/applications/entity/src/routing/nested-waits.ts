@@ -4,7 +4,6 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityId } from '../store/entity-store.ts';
 
 /** The time between two checks while calls are in flight, in milliseconds. */
@@ -48,7 +47,7 @@ export class NestedWaits<Call extends { readonly request: EntityId }> {
     const due: Call[] = [];
     for (const [call, checks] of this.calls) {
       this.calls.set(call, checks + 1);
-      if (isDue(checks + 1) && clusterSupports(this.kernel, '0.6')) due.push(call);
+      if (isDue(checks + 1)) due.push(call);
     }
     for (const calls of Map.groupBy(due, ({ request }) => `${request.type}/${request.key}`).values())
       this.probe((calls[0] as Call).request).then(

@@ -4,10 +4,8 @@
  */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { threshold } from '@troupe/protocol/internal';
-import { messageOfStaged, type StagedMessage } from '../data/staged-message.ts';
-import { encodeValue } from '../data/values.ts';
+import type { StagedMessage } from '../data/staged-message.ts';
 import { namespaceOf } from '../namespaces.ts';
 import type { Take } from '../routing/protocol.ts';
 import { type Relayed, readRelay, relayOf } from '../sharding/legacy/relay.ts';
@@ -57,10 +55,9 @@ export class StagedDelivery {
   }
 
   async relayed(): Promise<Relayed> {
-    const isFinal = clusterSupports(this.kernel, '0.5');
-    if (isFinal && this.retired !== undefined) return this.retired;
+    if (this.retired !== undefined) return this.retired;
     const relayed = readRelay(this.type, (await this.store.load([relayOf(this.type)]))[0]);
-    this.retired = isFinal && relayed.receivers.length === 0 ? relayed : undefined;
+    this.retired = relayed.receivers.length === 0 ? relayed : undefined;
     return relayed;
   }
 
@@ -136,22 +133,14 @@ export class StagedDelivery {
     });
   }
 
-  private tryTake(entry: Entry, until: Take['until']): Promise<boolean> {
-    return this.take(entry, until).catch((error: unknown) => !this.errors.push(error));
-  }
-
-  private async take({ key, ids }: Entry, until: Take['until']): Promise<boolean> {
-    const { kernel, store, type, isRepeated } = this;
+  private async tryTake({ key, ids }: Entry, until: Take['until']): Promise<boolean> {
+    const { kernel, type, isRepeated } = this;
     const take: Take = { op: 'take', ids, until, isRepeated };
-    if (clusterSupports(kernel, '0.5')) return await askEntity(kernel, { type, key, kind: null, payload: take });
-    // A host with release 0.4 cannot take rows, but recognizes a repeat by its request id.
-    for (const { id, message: bytes } of await stagedRowsOf(store).read(type, ids)) {
-      const message = decodeOn(kernel, namespaceOf(type), bytes) as StagedMessage;
-      const [, , kind, , context] = message;
-      const payload = { op: 'send', kind, payload: encodeValue('payload', messageOfStaged(message)), context };
-      await askEntity(kernel, { type, key, kind: null, payload, requestId: `staged ${id[0]}` });
-      await stagedRowsOf(store).remove(type, [id]);
+    try {
+      return await askEntity(kernel, { type, key, kind: null, payload: take });
+    } catch (error) {
+      this.errors.push(error);
+      return false;
     }
-    return true;
   }
 }

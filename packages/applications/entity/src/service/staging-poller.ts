@@ -5,7 +5,6 @@
 
 import { plainError } from '@troupe/actors';
 import type { BareKernel, Timer } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import { addCheck, type Lifetime } from '@troupe/service-kit';
 import { namespaceOf, namespacesOf, partOf, type ServiceKind } from '../namespaces.ts';
@@ -34,7 +33,7 @@ export interface IntakeProgress {
 }
 
 const isQueue = (type: string): boolean => namespaceOf(type) === 'queue';
-/** The host of this shard polls for a type's rows. It is the same as in release 0.4, so that only one of them does. */
+/** The host of this shard polls for a type's rows. Every release must choose the same shard. */
 const shardOfRows = (type: string): number => shardOf(relayOf(type).type, type);
 
 export class StagingPoller implements Poller {
@@ -77,7 +76,7 @@ export class StagingPoller implements Poller {
         return { type: 'store', kind, name: `${lifetime.name}/${type}`, state: 'degraded', reason } as const;
       }),
     }));
-    const queues = clusterSupports(kernel, '0.5') ? [...this.types.keys()].filter(isQueue) : [];
+    const queues = [...this.types.keys()].filter(isQueue);
     for (const type of await this.staging.pending(queues).catch(() => [])) await this.deliver(type);
     this.pollSoon();
   }

@@ -1,7 +1,6 @@
 /** The main node's list of the work that this process has met and cannot do. It is published with the catalogue. */
 
 import type { BareKernel } from '@troupe/actors/host';
-import { clusterSupports } from '@troupe/actors/internal';
 import { type Threshold, threshold } from '@troupe/protocol/internal';
 import { keyOf } from '../routing/catalogue.ts';
 import { type Catalogue, type Need, REQUIRED } from '../routing/placement.ts';
@@ -36,8 +35,7 @@ export class Needs {
     const now = this.kernel.timers.now();
     for (const [key, { until }] of this.entries) if (until <= now) this.entries.delete(key);
     const met = Array.from(this.entries.values(), ({ need, savedUntil }) => ({ ...need, isSaved: savedUntil > now }));
-    // Release 0.4 has no such handlers, and would lose all its shards at once.
-    return clusterSupports(this.kernel, '0.5') ? [...this.required, ...met] : met;
+    return [...this.required, ...met];
   }
 
   /**

@@ -1,6 +1,5 @@
 /** The entity that holds one queue or topic. Its handlers run none of the application's code. */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
 import { expectItems, hasIntake, type IntakeProgress, REQUIRED } from '@troupe/entity/internal';
@@ -40,7 +39,7 @@ import {
 } from '../lanes/lookup.ts';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
 import { hasMovedIntake, mustNotOvertake, takeIntake, takeMovedIntake } from './intake.ts';
-import { type SignedIds, toSignedIds } from './legacy/signed-ids.ts';
+import type { SignedIds } from './legacy/signed-ids.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 import { settleStepIds } from './step-ids.ts';
 
@@ -149,10 +148,9 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
     on: {
       ...Object.fromEntries(subscriptionHandlers(settings).map((kind) => [kind, () => {}])),
       add: moving(async (state, messages: readonly NewMessage[], ctx) => {
-        let admitted: Admitted = { results: [], fullLane: undefined };
-        if (hasMovedIntake(ctx)) await takeMovedIntake(settings, state, ctx);
-        else admitted = await admit(settings, state, messages, ctx);
-        return clusterSupports(kernelOf(ctx), '0.5') ? admitted : toSignedIds(admitted);
+        if (!hasMovedIntake(ctx)) return await admit(settings, state, messages, ctx);
+        await takeMovedIntake(settings, state, ctx);
+        return { results: [], fullLane: undefined };
       }),
       addCommitted: moving(async (state, message: NewMessage, ctx) => {
         mustNotOvertake(settings, message, ctx);

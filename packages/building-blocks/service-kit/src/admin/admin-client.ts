@@ -63,12 +63,7 @@ export class AdminClient {
   async backup(service: string, file: string, { timeout, signal, onProgress }: BackupOptions = {}): Promise<number> {
     const { ref } = this.#serverFor('backup', service);
     async function* download(): AsyncGenerator<Uint8Array, number> {
-      const id = await ask<number>(
-        ref,
-        { kind: 'backup', service, timeout, mayRestart: true },
-        TIMEOUT_DEFAULT,
-        signal,
-      );
+      const id = await ask<number>(ref, { kind: 'backup', service, timeout }, TIMEOUT_DEFAULT, signal);
       try {
         for (let bytes = 0; ; ) {
           const page = await ask<DownloadPage>(ref, { kind: 'backup-next', id }, PAGE_WAIT + TIMEOUT_DEFAULT, signal);

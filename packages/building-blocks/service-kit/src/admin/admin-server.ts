@@ -32,8 +32,6 @@ export type AdminRequest =
       readonly kind: 'backup';
       readonly service: string;
       readonly timeout: number | undefined;
-      /** Only release 0.4 reads it. */
-      readonly mayRestart?: true;
     }
   | { readonly kind: 'compare'; readonly service: string; readonly timeout?: undefined }
   | { readonly kind: 'backup-next' | 'backup-end'; readonly id: number }

@@ -80,7 +80,7 @@ export class Call {
         if (ref === undefined || timeout === 0 || this.#left.includes(id)) continue;
         const sentAt = host.now();
         this.#record.beginAttempt();
-        const outcome = await askMember(host, ref, { kind: 'request', request, readsLeft: true }, { timeout, signal });
+        const outcome = await askMember(host, ref, { kind: 'request', request }, { timeout, signal });
         if (outcome.kind !== 'replied') this.#onFailure(id, outcome, candidates.length, sentAt);
         else if ((outcome.reply as { readonly kind?: unknown } | null)?.kind === LEFT) this.#onLeft(id, candidates);
         else return outcome.reply;

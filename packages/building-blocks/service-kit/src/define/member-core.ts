@@ -27,11 +27,7 @@ export type Member = Shape<
       /** Present if the member may be rebuilt. True once its core has found the store to be an older copy. */
       isOlderCopy?: boolean;
     };
-    /** Release 0.4 sends the reply `LEFT` only to a request with `readsLeft`. */
-    Request:
-      | { readonly kind: 'status' }
-      | CopyRequest
-      | { readonly kind: 'request'; readonly request: unknown; readonly readsLeft?: true };
+    Request: { readonly kind: 'status' } | CopyRequest | { readonly kind: 'request'; readonly request: unknown };
   }
 >;
 

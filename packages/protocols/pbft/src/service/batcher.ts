@@ -26,12 +26,6 @@ export interface BatcherOptions {
   send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
 }
 
-/**
- * @internal Decides the final form of a queued call. It resolves with the data to send, or with undefined to be called
- * again. If it rejects, so does the call.
- */
-export type Prepare = (data: unknown) => Promise<unknown>;
-
 interface Batch {
   readonly operation: Uint8Array;
   readonly calls: readonly PendingCall[];
@@ -44,8 +38,6 @@ export class Batcher {
   private readonly blocks: BlockWriter;
   private readonly alarm: Alarm;
   private readonly inFlight = new Set<Batch>();
-  /** The queued calls that are being prepared. */
-  private readonly held = new Set<PendingCall>();
   private queue: PendingCall[] = [];
   private queuedBytes = 0;
   private isScheduled = false;
@@ -63,7 +55,6 @@ export class Batcher {
     data: unknown,
     options: Options | undefined,
     check: (options: Options) => void,
-    prepare?: Prepare,
   ): Promise<unknown> {
     return new Promise((resolve, reject) => {
       const error = this.closedWith ?? this.options.rejection?.();
@@ -97,7 +88,6 @@ export class Batcher {
         });
       this.queue.push(call);
       this.queuedBytes += bytes;
-      if (prepare !== undefined) void this.hold(call, prepare);
       this.schedule();
     });
   }
@@ -132,19 +122,6 @@ export class Batcher {
     this.abandonQueries();
   }
 
-  private async hold(call: PendingCall, prepare: Prepare): Promise<void> {
-    this.held.add(call);
-    try {
-      let data: unknown;
-      while (data === undefined && !call.isSettled) data = await prepare(call.data);
-      if (!call.isSettled) Object.assign(call, { data });
-    } catch (error) {
-      if (!call.isSettled) call.fail(error);
-    }
-    this.held.delete(call);
-    this.schedule();
-  }
-
   private schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;
@@ -163,9 +140,7 @@ export class Batcher {
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
-    const firstHeld = this.held.size === 0 ? -1 : queue.findIndex((call) => this.held.has(call));
-    const ready = firstHeld === -1 ? queue : queue.slice(0, firstHeld);
-    const end = this.options.admission?.admitted(ready, () => this.schedule()) ?? ready.length;
+    const end = this.options.admission?.admitted(queue, () => this.schedule()) ?? queue.length;
     let taken = 0;
     while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end);
     if (taken > 0) this.queue = queue.slice(taken);

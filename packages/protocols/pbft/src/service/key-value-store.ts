@@ -11,7 +11,5 @@ export class KeyValueStore extends SharedKeyValueStore<KeyValueHandle, ReadOptio
   /** @throws TROUPE_OPTION_INVALID */
   constructor(handle: KeyValueHandle) {
     super(handle, CLIENT_ERRORS, {});
-    // A party that answers now may be down at the first transaction.
-    handle.releases?.watch('0.6');
   }
 }

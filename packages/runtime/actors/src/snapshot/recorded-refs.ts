@@ -30,9 +30,6 @@ import type { DefinitionSnapshot } from './system-snapshot.ts';
  */
 const PLACES = 64;
 
-export const UPGRADE_FIRST =
-  'Upgrade every process of the cluster to release 0.6, or take the snapshot in a process that has it.';
-
 /** An external node is given by name. */
 type Numbers = number | readonly [node: number | string, id: number, definition: number, name: string | null];
 
@@ -55,8 +52,6 @@ export class RecordedRefs implements ReferenceHook {
   private readonly nodes: NodeNumbers;
   private readonly numbers = new Map<Interface, number>();
   private readonly routers = new Map<RouterTable, number>();
-  /** Whether a process of release 0.5 or earlier may read the records. */
-  isForOlderRelease = false;
   private fresh: DefinitionSnapshot[] = [];
   /** Caches the last definition, since consecutive refs often share one. */
   private last: Interface | undefined = undefined;
@@ -82,7 +77,7 @@ export class RecordedRefs implements ReferenceHook {
 
   refusal(value: object): readonly [got: string, advice: string] | undefined {
     if (!(value instanceof RouterTable)) return this.refs.refusal(value);
-    return this.isForOlderRelease ? ['a router', UPGRADE_FIRST] : routerRefusal(value, this.kernel);
+    return routerRefusal(value, this.kernel);
   }
 
   encode(value: object): Numbers | SavedRouter<Numbers> {

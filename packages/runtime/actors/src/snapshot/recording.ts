@@ -18,7 +18,6 @@ import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
-import { clusterSupports } from '../nodes/feature-level.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { type NodeOrder, nodeOrderOf } from './actor-details.ts';
@@ -28,7 +27,7 @@ import { AskNumbers } from './ask-numbers.ts';
 import { withoutPrivateKeys } from './core-record.ts';
 import { NodeNumbers } from './node-numbers.ts';
 import { RecordWriter, type Steps, sentPiece } from './record-writer.ts';
-import { RecordedRefs, UPGRADE_FIRST } from './recorded-refs.ts';
+import { RecordedRefs } from './recorded-refs.ts';
 import { Resumptions, waitsForRuntime } from './resumptions.ts';
 import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
@@ -119,7 +118,6 @@ export class Recording {
     this.bit = bit;
     this.tools = tools;
     tools.refs.reset();
-    tools.refs.isForOlderRelease = kernel.nodes.isRemote(marker.initiator) && !clusterSupports(kernel, '0.6');
     tools.out.begin((piece) => {
       const definitions = tools.refs.takeFresh();
       this.pieces++;
@@ -189,9 +187,6 @@ export class Recording {
       const definition = tools.refs.numberOf(cell.type.interface);
       const waiting = this.snapshots.waitingFor(cell, bit);
       const record = this.shown(recordOf(cell, definition, waiting, tools.asks, this.instant));
-      // An earlier release would drop the version, and the state would be migrated a second time.
-      if (record.version !== undefined && tools.refs.isForOlderRelease)
-        return this.refused(cell.toString(), `Its state has a version. ${UPGRADE_FIRST}`);
       this.hasVersions ||= record.version !== undefined;
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish

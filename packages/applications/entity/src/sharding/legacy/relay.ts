@@ -3,11 +3,8 @@
  * in its outbox, which it sends like any entity, and list rows that it has forwarded but not deleted.
  */
 
-import type { Activation } from '../../activation/activation.ts';
-import { activationOf } from '../../activation/handler-access.ts';
 import { decodeRecord } from '../../data/record.ts';
 import { decodeValue } from '../../data/values.ts';
-import type { EntityContext } from '../../definition/context.ts';
 import { defineEntityIn, type EntityType } from '../../definition/define-entity.ts';
 import { namespaceOf, qualified } from '../../namespaces.ts';
 import { splitId } from '../../routing/placement.ts';
@@ -30,12 +27,8 @@ export function readRelay(type: string, record: Uint8Array | undefined): Relayed
   return { ids, receivers: extras?.outbox?.messages.map(([to]) => splitId(to).key) ?? [] };
 }
 
-/** Release 0.4 calls this handler. */
-const isSendingTo = (_state: unknown, key: string, ctx: EntityContext): boolean =>
-  (activationOf(ctx) as Activation).contents.outbox?.hasMessagesFor(`${ctx.key}/${key}`) ?? false;
-
 const RELAYS = (['queue', 'workflow'] as const).map((namespace) => {
-  const spec = { init: () => ({ batches: 0, ids: [] }), on: { isSendingTo } };
+  const spec = { init: () => ({ batches: 0, ids: [] }), on: {} };
   return defineEntityIn(namespace, { url: 'troupe:relay' }, NAME, spec) as unknown as EntityType;
 });
 

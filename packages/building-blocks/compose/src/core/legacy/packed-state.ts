@@ -1,6 +1,6 @@
 /**
  * A table's state as release 0.4 stores it: a tree, with a list of its dates and of the objects that it holds twice. It is
- * still written beside members of that release, because they install these snapshots and PBFT compares their bytes.
+ * written until the first call that uses the codec, because PBFT compares the bytes of its replicas' checkpoints.
  */
 import { PLAIN_DEPTH_MAX } from '@troupe/protocol';
 import { copyValue, isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';

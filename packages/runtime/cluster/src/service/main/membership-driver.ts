@@ -182,7 +182,7 @@ export class MembershipDriver {
     this.incompatibility = tooOld(name, process, level);
     if (!this.hasGreeted) return;
     this.kernel.refusals.add('a heartbeat', { err: this.incompatibility });
-    // Those releases accept any level. Only a wire version that they do not know makes their start fail.
+    // Earlier releases accept any higher level. Only a wire version that they do not know makes their start fail.
     this.connection.publish(this.subjects.heartbeatsFor(incarnation), encodeRecord(name, {}, WIRE_VERSION + 1));
   }
 
