@@ -19,7 +19,8 @@ const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'snapshot' | 'any'> = new Map([
   ...['monitor', 'describe-wait', 'room', 'probe'].map((op) => [op, 'actor'] as const),
   ...[
     // These refer to a request, monitor, ask or stream between the same two nodes.
-    ...['answer', 'demonitor', 'down', 'ask-cancel', 'room-over'],
+    ...['answer', 'demonitor', 'down', 'ask-cancel'],
+    ...['room-needs-barrier', 'room-barrier', 'room-over'],
     ...['stream-item', 'stream-end', 'stream-credit', 'stream-cancel'],
     // These concern only the messages between the same two nodes.
     ...['pause-sending', 'sending-paused', 'resume-sending'],
@@ -103,8 +104,14 @@ export class Gate {
     else if (isCount(ref)) this.pass(from, { ...message, ref: refs.passing(from, ref) });
   }
 
+  /** Validates and translates a control message on the data lane. @throws TROUPE_FRAME_MALFORMED */
+  inOrder(from: number, message: unknown): Fields {
+    if (isFields(message) && (message['op'] === 'room-barrier' || message['op'] === 'room-over')) return message;
+    return this.marker(from, message);
+  }
+
   /** Validates and translates the marker of a cluster snapshot, on either lane. @throws TROUPE_FRAME_MALFORMED */
-  marker(from: number, message: unknown): Fields {
+  private marker(from: number, message: unknown): Fields {
     const { nodes, index } = this.kernel;
     if (nodes.remote?.snapshots === undefined || !isFields(message) || message['op'] !== 'snapshot-marker')
       throw malformed('frame');
