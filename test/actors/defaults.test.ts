@@ -1,13 +1,16 @@
 import { loggerOf } from '@troupe/actors';
+import { behaviourIn } from '@troupe/actors/internal';
 import { createSystem } from 'troupe';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
+import { BEHAVIOURS, type BehaviourName } from '../../packages/runtime/actors/src/defaults/behaviours.ts';
 import { LateSender, Receiver } from './fixtures/late-sender.ts';
 
 it.each([
   [undefined, 0, 1],
   ['0.3', 0, 0],
   ['0.4', 1, 0],
+  ['recommended', 1, 0],
 ] as const)('applies defaults %s on every thread, and warns once without them', async (defaults, delivered, warned) => {
   const warnings: unknown[] = [];
   const logger = loggerOf(() => (fields, text) => void ('supersededDefault' in fields && warnings.push(text)));
@@ -22,7 +25,18 @@ it.each([
       expect(await other.ask.release(receiver)).toBe(delivered);
     }
   }
-  expect(warnings).toEqual(Array(warned).fill(expect.stringMatching(/are dropped.*defaults: '0\.4'/)));
+  expect(warnings).toEqual(Array(warned).fill(expect.stringMatching(/are dropped.*defaults: 'recommended'/)));
+});
+
+it.each(['inline', 1] as const)("reports defaults: 'recommended' as '0.4', with nodes: %j", async (nodes) => {
+  await using system = await createSystem({ defaults: 'recommended', nodes });
+  await using simulated = testSystem({ defaults: 'recommended' });
+  expect([system.kernel.options.defaults, simulated.kernel.options.defaults]).toEqual(['0.4', '0.4']);
+});
+
+it("gives 'recommended' the value of '0.4' in every row", () => {
+  for (const name of Object.keys(BEHAVIOURS) as BehaviourName[])
+    expect(behaviourIn('recommended', name), name).toBe(BEHAVIOURS[name].values['0.4']);
 });
 
 it.each([0.4, '0.4.0', '0.5', 'latest', null])('rejects defaults: %j', async (defaults) => {

@@ -82,3 +82,14 @@ it.each(['0.5', 0.4, null])('rejects the defaults %j', (defaults) => {
     expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }),
   );
 });
+
+it("sends the same requests with 'recommended' as with '0.4'", async () => {
+  const { url, gateway } = await serve();
+  const pathOf = async (defaults: '0.3' | '0.4' | 'recommended') => {
+    const send = vi.fn(gateway.fetch);
+    await createClient<Api>({ defaults, url, headers, fetch: send }).room('a').ask.post('x');
+    return send.mock.calls[0]?.[0].url;
+  };
+  expect(await pathOf('recommended')).toBe(await pathOf('0.4'));
+  expect(await pathOf('recommended')).not.toBe(await pathOf('0.3'));
+});

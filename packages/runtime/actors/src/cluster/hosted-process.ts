@@ -5,7 +5,7 @@
 
 import type { Host } from '../api/kernel.ts';
 import type { CausalityOptions } from '../causal/system-causality.ts';
-import type { KernelOptions } from '../kernel/kernel-options.ts';
+import type { GivenKernelOptions } from '../kernel/kernel-options.ts';
 import type { NodeRestarts, Redelivery } from '../nodes/node-lives.ts';
 import type { System } from '../system/system.ts';
 import type { SystemOptions } from '../system/system-options.ts';
@@ -22,7 +22,7 @@ export interface HostedNode extends NodeRestarts {
 }
 
 /** The options of a system in a hosted process. */
-export interface HostedSystemOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
+export interface HostedSystemOptions extends SystemOptions, CausalityOptions, GivenKernelOptions {
   /** The worker nodes. An inline system has none. */
   readonly nodes: readonly HostedNode[];
   /** The capacity of the channel between two nodes, in bytes. */

@@ -9,6 +9,9 @@ export const DEFAULTS_RELEASES = ['0.2', '0.3', '0.4'] as const;
 /** A release whose default behaviour a program can choose with the `defaults` option. */
 export type DefaultsRelease = '0.2' | '0.3' | '0.4';
 
+/** A value of the `defaults` option. `'recommended'` is another spelling of `'0.4'`, and its meaning never changes. */
+export type DefaultsOption = DefaultsRelease | 'recommended';
+
 /** One row of the table. Its texts are whole sentences. */
 export interface Behaviour {
   readonly values: { readonly [R in DefaultsRelease]: string | boolean };

@@ -9,15 +9,16 @@ import {
   type BehaviourName,
   type BehaviourValue,
   DEFAULTS_RELEASES,
+  type DefaultsOption,
   type DefaultsRelease,
 } from './behaviours.ts';
 
 /** The last release without the option. */
 const IMPLICIT: DefaultsRelease = '0.3';
-const LATEST: DefaultsRelease = '0.4';
+const RECOMMENDED: DefaultsRelease = '0.4';
 
 interface DefaultsOwner {
-  readonly options: { readonly defaults?: DefaultsRelease | undefined };
+  readonly options: { readonly defaults?: DefaultsOption | undefined };
   readonly host: { readonly log: Logger };
 }
 
@@ -43,21 +44,26 @@ export class Defaults {
     const restore = earlier === undefined ? '' : " A program written for Troupe 0.2 needs defaults: '0.2'.";
     this.owner.host.log.warn(
       { ...fields, supersededDefault: name },
-      `${risk} Pass defaults: '${LATEST}' to createSystem for this rule: ${current} Pass defaults: '${IMPLICIT}' to keep the behaviour without this warning.${restore}`,
+      `${risk} Pass defaults: 'recommended' to createSystem for this rule: ${current} Pass defaults: '${IMPLICIT}' to keep the behaviour without this warning.${restore}`,
     );
   }
 }
 
+/** Returns the release that a `defaults` option stands for. Only this form is stored, sent or reported. */
+export function releaseOf(option: DefaultsOption | undefined): DefaultsRelease {
+  return option === 'recommended' ? RECOMMENDED : (option ?? IMPLICIT);
+}
+
 /** Returns the value of a behaviour for a `defaults` option, where no system is at hand. */
-export function behaviourIn<N extends BehaviourName>(release: DefaultsRelease | undefined, name: N): BehaviourValue<N> {
-  return BEHAVIOURS[name].values[release ?? IMPLICIT] as BehaviourValue<N>;
+export function behaviourIn<N extends BehaviourName>(option: DefaultsOption | undefined, name: N): BehaviourValue<N> {
+  return BEHAVIOURS[name].values[releaseOf(option)] as BehaviourValue<N>;
 }
 
 /** Validates a `defaults` option. @throws TROUPE_OPTION_INVALID */
-export function checkDefaults(release: unknown): void {
-  if (release === undefined || DEFAULTS_RELEASES.includes(release as DefaultsRelease)) return;
-  const known = DEFAULTS_RELEASES.map((name) => `'${name}'`).join(', ');
-  throw optionInvalid('defaults', `one of the strings ${known}`, release);
+export function checkDefaults(option: unknown): void {
+  const known = [...DEFAULTS_RELEASES, 'recommended'];
+  if (option === undefined || known.includes(option as string)) return;
+  throw optionInvalid('defaults', `one of the strings ${known.map((name) => `'${name}'`).join(', ')}`, option);
 }
 
 /** Wraps the logger that a system's nodes share, so that it gets one warning for each superseded behaviour. */

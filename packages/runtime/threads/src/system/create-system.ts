@@ -6,7 +6,7 @@ import {
   type ClusterConnection,
   type ClusterDefinitions,
   type ClusterOption,
-  type KernelOptions,
+  type GivenKernelOptions,
   type Logger,
   type LogLevel,
   mustBeObject,
@@ -29,7 +29,7 @@ import { drainOnSigterm } from './process-exit.ts';
 import { threadedSystem } from './threaded-system.ts';
 
 /** Options of `createSystem`. */
-export interface CreateOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
+export interface CreateOptions extends SystemOptions, CausalityOptions, GivenKernelOptions {
   /**
    * Where actors run. `'inline'` runs everything on the calling thread. A number starts that many worker threads, named
    * `n1`, `n2` and so on. An array starts one worker thread for each name or options object. `'auto'` starts one for

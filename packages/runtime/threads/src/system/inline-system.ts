@@ -5,8 +5,8 @@ import { performance } from 'node:perf_hooks';
 import { clearInterval, setInterval, setTimeout } from 'node:timers';
 import {
   type CausalityOptions,
+  type GivenKernelOptions,
   Kernel,
-  type KernelOptions,
   killNone,
   type Logger,
   nowhere,
@@ -21,7 +21,7 @@ import { nodeHost } from '../host/node-host.ts';
 import { failWithSystem } from './process-exit.ts';
 
 /** Options for `inlineSystem`. */
-export interface InlineOptions extends SystemOptions, CausalityOptions, Partial<KernelOptions> {
+export interface InlineOptions extends SystemOptions, CausalityOptions, GivenKernelOptions {
   /** Options for the compute pool. Tasks run on worker threads even in an inline system. */
   readonly compute?: ComputePoolOptions;
   /** Connects the system to other processes. */

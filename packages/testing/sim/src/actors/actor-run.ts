@@ -2,7 +2,7 @@
  * One run of a simulation of actors. A safety phase injects the faults chosen for the run. A fault-free phase then
  * heals the nodes and requires progress. The run depends only on its chooser.
  */
-import { type CausalityOptions, type KernelOptions, NODE_BACKOFF, REDELIVERIES, System } from '@troupe/actors';
+import { type CausalityOptions, type GivenKernelOptions, NODE_BACKOFF, REDELIVERIES, System } from '@troupe/actors';
 import { hostProcesses } from '@troupe/actors/host';
 import type { Chooser } from '../choices/chooser.ts';
 import { checkActorDefinition } from '../definition.ts';
@@ -126,11 +126,7 @@ class ActorRun<O> {
     // Exploration does not model time, so jitter would only multiply the number of runs.
     const delays = order === undefined ? backoff : { ...backoff, jitter: 0 };
     const rules = { restarts, restartPeriod, backoff: delays, hangTimeout };
-    this.supervision = new NodeSupervision(
-      this.cluster,
-      () => rules,
-      options as Partial<KernelOptions> & CausalityOptions,
-    );
+    this.supervision = new NodeSupervision(this.cluster, () => rules, options as GivenKernelOptions & CausalityOptions);
     this.faults = new NodeFaults(this.cluster, this.supervision, drawn);
     queue?.open(this.cluster, this.supervision);
     this.observed = simulation.observed?.() as O;

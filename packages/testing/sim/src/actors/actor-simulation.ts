@@ -5,7 +5,7 @@
 import type {
   CausalityOptions,
   Definition,
-  KernelOptions,
+  GivenKernelOptions,
   NodeRestarts,
   Redelivery,
   System,
@@ -101,7 +101,7 @@ export interface ActorExploration {
 export interface SimulatedSystemOptions
   extends SystemOptions,
     CausalityOptions,
-    Partial<KernelOptions>,
+    GivenKernelOptions,
     Partial<NodeRestarts> {
   /**
    * How long a node may be paused before the watchdog terminates it, in ticks. `false` disables the watchdog.
