@@ -1,6 +1,5 @@
 /** Transactions, range deletions and held leases of the key-value store. */
-import type { PaxosStatus } from 'troupe/paxos';
-import type { HeldLease, KeyValueStore, RaftStatus } from 'troupe/raft';
+import type { HeldLease, KeyValueStore } from 'troupe/raft';
 import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
@@ -127,23 +126,6 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('the key-value store of %s', (
       expect(reason).toMatchObject(LOST);
     }));
 });
-
-it.each(['raft', 'paxos'] as const)(
-  '%s keeps no log from which a member of 0.5 could skip a transaction',
-  async (engine) => {
-    await run(engine, async (world) => {
-      await world.sleep(3_000);
-      await world.call('a', (store) => store.transaction({ success: [put('x', 1)] }));
-      await world.sleep(3_000);
-      const statuses = await world.call('a', (store) => store.handle.status());
-      const entries = [...statuses.values()].map((each) => {
-        const status = each as RaftStatus | PaxosStatus;
-        return 'entries' in status ? status.entries : status.lastLogIndex + 1 - status.firstLogIndex;
-      });
-      expect(entries).toEqual(processes.map(() => 0));
-    });
-  },
-);
 
 describe('the key-value store of pbft parties', () => {
   it('runs transactions while a party has never started', () =>

@@ -3,6 +3,7 @@ import * as paxos from '@troupe/paxos/service';
 import * as pbft from '@troupe/pbft/service';
 import type { Core } from '@troupe/protocol';
 import * as raft from '@troupe/raft/service';
+import type { Upgradable } from '@troupe/replication';
 import {
   type CoreHandle,
   type CoreRequestOptions,
@@ -42,7 +43,7 @@ interface Services<S extends HandlerShape, C = S['Request'], R = HandlerReply> {
     C
   >;
   broadcast: ProtocolService<
-    CoreHandle<S, unknown> & Asking<C, CoreRequestOptions>,
+    CoreHandle<S, unknown> & Asking<C, CoreRequestOptions> & Upgradable,
     ServiceStartOptions<S>,
     ServiceAttachOptions
   >;

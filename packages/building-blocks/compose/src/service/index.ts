@@ -1,3 +1,4 @@
+export type { MemberVersionStatus, Upgradable, UpgradeOptions, VersionStatus } from '@troupe/replication';
 export * from '../index.ts';
 export type { Asking, ProtocolService } from './ask.ts';
 export { defineProtocol } from './define-protocol.ts';

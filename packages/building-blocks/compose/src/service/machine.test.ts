@@ -1,10 +1,12 @@
 import { atOnce, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
 import { expect, it } from 'vitest';
+import { replicated, tableOf } from '../core/replicated.ts';
 import type { TableContext } from '../core/table/table-context.ts';
 import { machineOf } from './machine.ts';
 
-const machineWith = (init: () => unknown, on = {}) => machineOf({ init, on, reads: {}, code: 0 }, '1');
+const machineWith = (init: () => unknown, on = {}, reads = {}) =>
+  machineOf(tableOf(replicated({ init, on, reads } as never)), '1');
 
 it('restores dates, and an object that the state holds several times', () => {
   const account = { opened: new Date(5), key: Uint8Array.of(1), tags: Object.create(null) };
@@ -85,10 +87,7 @@ it('answers a read of many rows, and rejects one that sorts them', () => {
     odd: (rows: Rows) => rows.filter(({ id }) => id % 2).length,
     sorted: (rows: Rows) => rows.sort((a, b) => b.id - a.id),
   };
-  const machine = machineOf(
-    { init: () => Array.from({ length: 30_000 }, (_, id) => ({ id })), on: {}, reads: reads as never, code: 0 },
-    '1',
-  );
+  const machine = machineWith(() => Array.from({ length: 30_000 }, (_, id) => ({ id })), {}, reads);
   const state = machine.create();
   expect(machine.query(state, { handler: 'odd', payload: null })).toEqual({ value: 15_000 });
   expect(machine.query(state, { handler: 'sorted', payload: null })).toHaveProperty(

@@ -3,7 +3,7 @@ import { type Ticks, TroupeError } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { ClientHost, RestorePlan } from '@troupe/service-kit';
 import { type Applying, plainFromBytes, restoreInTurns, type StateMachine } from '@troupe/state-machine';
-import { asCoreData, snapshotBytes, wholeBytes } from '@troupe/state-machine/internal';
+import { asCoreData, snapshotBytes, stopsMember, wholeBytes } from '@troupe/state-machine/internal';
 import { type MemberCommand, memberMachine } from '../member-machine.ts';
 
 /** A snapshot of a member's machine, with the position of its last command. */
@@ -80,6 +80,7 @@ export const restoredPages: typeof restoredSnapshot = async (host, machine, plan
       machine.raiseCounters?.(state, margin, plan.counters.raise),
     );
   } catch (cause) {
+    if (stopsMember(cause)) throw cause;
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
     throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
   }

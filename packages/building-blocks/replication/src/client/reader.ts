@@ -81,6 +81,7 @@ export class Reader<Request, Reply> {
 /** Returns the user machine's answer, or throws the protocol's `queryFailed` error if its `query` threw. */
 export function answerOf(answer: MemberAnswer<unknown>, errors: ClientErrors): unknown {
   if (answer.kind === 'answer') return answer.answer;
+  if (answer.kind === 'failed' && answer.isEarly) throw new TroupeError('TROUPE_VERSION_NOT_YET', answer.message);
   throw errors.create(
     'queryFailed',
     `The machine's query threw: ${answer.kind === 'failed' ? answer.message : answer.kind}`,

@@ -20,8 +20,8 @@ export interface Change {
 export class ChangeHistory<C extends Change> {
   /** Changes up to this revision have been dropped. */
   forgotten = 0;
-  private readonly countMax: number;
-  private readonly bytesMax: number;
+  private countMax: number;
+  private bytesMax: number;
   private count = 0;
   private bytes = 0;
   #changes = ringOf<C | undefined>(SLOTS_MIN, undefined);
@@ -38,6 +38,12 @@ export class ChangeHistory<C extends Change> {
   constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax;
     this.bytesMax = bytesMax;
+  }
+
+  setLimits(countMax: number, bytesMax: number): void {
+    this.countMax = countMax;
+    this.bytesMax = bytesMax;
+    while (this.count > countMax || this.bytes > bytesMax) this.dropOldest();
   }
 
   add(change: C): void {

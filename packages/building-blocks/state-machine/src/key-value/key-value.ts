@@ -79,6 +79,7 @@ export function keyValue(
   const hooks: MachineHooks<KeyValueState> = {
     isUpgraded: ({ batches }) => batches !== undefined,
     immutableResults: KEY_VALUE_RESULTS,
+    adopt: ({ changes }) => changes.setLimits(all.changesMax, all.changesBytesMax),
     extended: { replaces: apply, apply: applyAny },
   };
   return trustMethods({

@@ -11,7 +11,7 @@ import {
   type OpenBackup,
 } from '@troupe/service-kit';
 import { plainFromBytes, plainToBytes, restoreInTurns, type StateMachine } from '@troupe/state-machine';
-import { ownSnapshots } from '@troupe/state-machine/internal';
+import { mustReadSnapshot, ownSnapshots, stopsMember } from '@troupe/state-machine/internal';
 import { firstSnapshot } from '../core/checkpoints.ts';
 import { RECORD_VERSION } from '../core/durable.ts';
 import { type PbftOptions, type PbftRecord, pbftSettings } from '../index.ts';
@@ -58,10 +58,12 @@ export async function restoredRecord(
   let data = await backup.read(STATE);
   try {
     const snapshots = ownSnapshots(machine);
+    mustReadSnapshot(machine, data);
     const state = await incrementally(host, restoreInTurns(snapshots, data));
     machine.raiseCounters?.(state, counters.margin, counters.raise);
     data = await incrementally(host, checkpointOf(snapshots, state));
   } catch (cause) {
+    if (stopsMember(cause)) throw cause;
     const message = `Cannot restore ${file}: the machine rejected its state: ${(cause as Error).message}`;
     throw new TroupeError('TROUPE_BACKUP_MISMATCH', message, { data: { file }, cause });
   }

@@ -5,10 +5,10 @@
  * Replicas compare results byte for byte, so results use the canonical encoding of `plainToBytes`.
  */
 import { type Block, BlockReader } from '@troupe/replication';
-import { plainSize, plainToBytes } from '@troupe/state-machine';
+import { plainFromBytes, plainSize, plainToBytes } from '@troupe/state-machine';
 import { PlainReader, PlainWriter } from '@troupe/state-machine/internal';
 
-const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4 } as const;
+const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4, Switch: 5 } as const;
 
 /** The most commands or queries in one operation. Replicas ignore an operation that has more. */
 export const CALLS_PER_OPERATION_MAX = 1_024;
@@ -33,6 +33,19 @@ export class Failure {
 export function encodeOperation(block: Block): Uint8Array {
   if (typeof block !== 'string') return tagged(Encoding.BinaryBlock, new Uint8Array(block));
   return Buffer.from(String.fromCharCode(Encoding.TextBlock) + block, 'latin1');
+}
+
+/** Release 0.6 finds no commands in this operation, so it never reaches a user's `apply`. */
+export const encodeSwitch = (entry: object): Uint8Array => tagged(Encoding.Switch, plainToBytes(entry));
+
+/** Returns the value of `encodeSwitch`, which a faulty client may have chosen, or undefined for any other operation. */
+export function decodeSwitch(data: Uint8Array): unknown {
+  if (data[0] !== Encoding.Switch) return undefined;
+  try {
+    return plainFromBytes(data.subarray(1));
+  } catch {
+    return undefined;
+  }
 }
 
 const blocks = new BlockReader();

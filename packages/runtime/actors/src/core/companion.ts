@@ -4,5 +4,6 @@ export interface Companion {
   answer(request: unknown): object | undefined;
   /** Called after the machine has executed a command. */
   onApplied(command: unknown, result: unknown): void;
-  stop(): void;
+  /** @param failure what a step of the core or its machine threw, if that has ended the member */
+  stop(failure?: unknown): void;
 }

@@ -90,6 +90,7 @@ export async function startParty<Command, Query, Result, Answer>(
     superviseReplicas(lifetime, plan, endpoints);
     const handle = new PbftHandle(machine, { ...settings, lifetime, replicas: endpoints, events, isDirect: true });
     monitorGroup(lifetime, handle, { isClustered: true, self, storage, quorum: group.quorum, faults: group.faults });
+    await handle.groupVersions.start([self], true);
     return handle;
   });
 }
