@@ -19,7 +19,7 @@ await using system = await createSystem({ defaults: 'recommended' });
 
 Without the option, a program gets \`'0.3'\`. The first time that it depends on a superseded behaviour, it logs a warning whose field \`supersededDefault\` names a heading below. \`'0.2'\` equals \`'0.3'\` except where it is listed.
 
-A cluster can change its defaults one process at a time, and change them back. See [Upgrading](../guides/upgrading.md).
+A cluster can change its defaults one process at a time, and change them back. See [Choosing the new defaults](../guides/upgrading-older.md#choosing-the-new-defaults).
 `;
 
 export function renderDefaultsPage(): string {
