@@ -24,6 +24,8 @@ export interface Reconciled {
 
 /** The group's handle, on threads or across processes. */
 export abstract class StoreGroup {
+  /** The number of voters that the group lacks, as far as this process knows. */
+  abstract readonly vacancies: number;
   protected readonly store: StoreContext;
   protected raft: ControlHandle | undefined;
 
@@ -49,6 +51,7 @@ export abstract class StoreGroup {
 }
 
 export class ControlGroup extends StoreGroup {
+  vacancies = 0;
   #generation = 0;
 
   /**
@@ -75,7 +78,9 @@ export class ControlGroup extends StoreGroup {
       const [newest] = raft === undefined ? [] : newestFirst(await raft.status());
       const voters = newest?.configuration.voters ?? found;
       const missing = voters.filter((id) => !found.includes(id));
-      if (raft !== undefined && 2 * missing.length < voters.length) return await this.#create(raft, firstRing);
+      const intact = voters.filter((id) => found.includes(id));
+      if (raft !== undefined && 2 * intact.length > voters.length)
+        return this.#countVacancies(await this.#create(raft, firstRing), intact);
       await raft?.close();
       if (!acceptDataLoss) {
         const message = `The Raft logs of ${missing.join(', ') || 'all voters'} are missing from ${files.raftPath}, so the store has no majority. Check the mount. To continue with the remaining files, start once with acceptDataLoss: true.`;
@@ -87,7 +92,13 @@ export class ControlGroup extends StoreGroup {
     const listed = firstRing.members.map(({ id }): string => id);
     const voter = (listed.find((id) => stored.includes(id)) ?? stored[0] ?? listed[0]) as string;
     await recovery.finish(voter);
-    return await this.start(placed([voter]), firstRing);
+    return this.#countVacancies(await this.start(placed([voter]), firstRing), [voter]);
+  }
+
+  /** Health must report a missing voter from the start, although only the next reconciliation adds it. */
+  #countVacancies(ring: Ring, intact: readonly string[]): Ring {
+    this.vacancies = Math.max(0, Math.min(VOTERS_MAX, eligibleVoters(ring).length) - intact.length);
+    return ring;
   }
 
   #open(voters: ReadonlyMap<string, string>): Promise<ControlHandle> {
@@ -129,14 +140,16 @@ export class ControlGroup extends StoreGroup {
     if (files === undefined && 2 * answers.length <= voters.length) return { ring: this.store.ring, isHealthy: false };
 
     const ring = ringOf(await raft.read({ kind: 'ring' }));
-    for (const id of known) if (!intact.includes(id)) await this.#remove(raft, id);
     const eligible = eligibleVoters(ring);
     const staying = intact.filter((id) => eligible.includes(id));
     const candidates = eligible.filter((id) => !intact.includes(id) && system.nodes.includes(nodeOf(id)));
     const added = candidates.slice(0, VOTERS_MAX - staying.length);
+    this.vacancies = added.length;
+    for (const id of known) if (!intact.includes(id)) await this.#remove(raft, id);
     for (const id of added) {
       await files?.deleteVoter(id);
       await raft.join(id, { node: nodeOf(id) });
+      this.vacancies--;
     }
     if (staying.length + added.length > 0) {
       for (const id of intact) if (!staying.includes(id)) await this.#remove(raft, id);

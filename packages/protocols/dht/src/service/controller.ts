@@ -113,7 +113,6 @@ export class Controller {
   /** @param restarted whether the members have run before */
   async startMembers(nodes: ReadonlyMap<string, string>, restarted: boolean): Promise<void> {
     const files = this.files;
-    assert(this.members.ids.length === 0, 'the members to start once', { running: this.members.ids });
     const missing: string[] = [];
     if (!restarted) await files?.restoreMembers(nodes.keys(), this.settings.firstRing);
     if (restarted) for (const id of nodes.keys()) if ((await files?.hasMember(id)) === false) missing.push(id);
@@ -199,9 +198,9 @@ export class Controller {
       this.members.stalled(this.#ring, timeout),
       limitedCall(this.host, 'catching up', { timeout }, () => catchUp.finished).catch(() => {}),
     ]);
-    const { voters } = this.#deployment.group;
+    const { voters, vacancies } = this.#deployment.group;
     const catchingUp = ids.filter((id) => catchUp.has(id) || voters?.isJoining);
-    return { catchingUp, stalled, rejected: records.rejected, missingVoters: voters?.vacancies ?? 0 };
+    return { catchingUp, stalled, rejected: records.rejected, missingVoters: vacancies };
   }
 
   async submit(command: RingCommand): Promise<void> {

@@ -38,6 +38,10 @@ export class ProcessGroup extends StoreGroup {
     this.#own = own;
   }
 
+  get vacancies(): number {
+    return this.voters?.vacancies ?? 0;
+  }
+
   /**
    * Starts this process's voter, if it has one, and returns the store's ring. A process whose member remembers a ring
    * needs no quorum, and gets undefined.
