@@ -11,6 +11,7 @@ import type { Call } from '../messages/call.ts';
 import type { DirectReply, ReserveRequest, StoreOptions, StoreRequest } from '../messages/direct-requests.ts';
 import { WRITTEN } from '../state/admission.ts';
 import { isQuorum, unmetW } from '../state/quorum.ts';
+import { assertWritten } from '../state/rules.ts';
 import type { Quorum } from '../state/state.ts';
 import type { DirectOutcome, Round } from './direct-path.ts';
 
@@ -123,8 +124,10 @@ function store(round: Round, stores: ReadonlyMap<NodeId, Store>, writes: readonl
     isOver = true;
     round.end();
     for (const write of writes) {
-      if (written === writes.length || isWritten(write)) write.call.done(WRITTEN);
-      else if (write.quorum.holders.every((member) => untouched.includes(member))) session.coordinate(write.call);
+      if (written === writes.length || isWritten(write)) {
+        if (!write.isCoordinated) assertWritten(context.rules, write.quorum, stored);
+        write.call.done(WRITTEN);
+      } else if (write.quorum.holders.every((member) => untouched.includes(member))) session.coordinate(write.call);
       else write.call.done(outcomeUnknown(write, stored));
     }
   };

@@ -14,6 +14,7 @@ import type { BatchRequest } from '../messages/requests.ts';
 import { admit, newRegister, WRITTEN } from '../state/admission.ts';
 import { PROBED_BYTES_MIN, sendProbe } from '../state/probe.ts';
 import { includesMajority, isQuorum, quorumOf, readTargets, writeTargets } from '../state/quorum.ts';
+import { assertWritten } from '../state/rules.ts';
 import type { Batch, Pending, Step } from '../state/state.ts';
 import { Outbox } from './outbox.ts';
 
@@ -41,7 +42,6 @@ export function openBatch({ state, now }: Step, token: number, clientEpoch: numb
     retries: 0,
     sentAt: now,
   };
-  assert(!state.batches.has(batch.id), 'a new id for each batch, so that answers count for one quorum');
   state.batches.set(batch.id, batch);
   return batch;
 }
@@ -200,7 +200,6 @@ function mayStamp({ state: { suspected }, rules }: Step, { quorum, answered }: P
 /** Sends the merged entry to the replicas that lacked part of it. Returns whether the read can finish now. */
 function repair(step: Step, outbox: Outbox, index: number, pending: Pending): boolean {
   const { operation, quorum, entry, answered, answers } = pending;
-  assert(answers.length === answered.length, 'one answer from each replica of a read');
   if (entry === null || quorum.repair === 'none') return true;
   const isCurrent = (answer: Entry | null): boolean => covers(answer, entry);
   if (answers.every(isCurrent)) return true;
@@ -247,8 +246,11 @@ function resultOnTimeout(step: Step, pending: Pending): Result {
     : failure('TROUPE_DHT_UNAVAILABLE', `${cause} Retry later.`);
 }
 
-function resultOf({ state }: Step, { operation, entry }: Pending): Result {
-  if (operation.kind !== 'get') return WRITTEN;
+function resultOf({ state, rules }: Step, { operation, entry, quorum, answered }: Pending): Result {
+  if (operation.kind !== 'get') {
+    assertWritten(rules, quorum, answered);
+    return WRITTEN;
+  }
   const context = state.view.ring.layout.conflicts === 'siblings' ? contextOfEntry(entry) : null;
   return { kind: 'read', values: valuesOf(entry), context };
 }

@@ -121,7 +121,8 @@ function addTargets(targets: NodeId[], list: readonly NodeId[], needed: number, 
   }
 }
 
-function countIn(list: readonly NodeId[], members: readonly NodeId[]): number {
+/** Returns how many of `list` are among `members`. */
+export function countIn(list: readonly NodeId[], members: readonly NodeId[]): number {
   let count = 0;
   for (let i = 0; i < list.length; i++) if (members.includes(list[i] as NodeId)) count++;
   return count;

@@ -1,9 +1,9 @@
 /** The decisions on which safety depends. Tests replace one at a time to show that the simulation detects the bug. */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { type Entry, mergeEntries, type Register, STAMPS_PER_TICK } from '../data/entry.ts';
 import type { Context } from '../data/operations.ts';
 import type { Replicas } from '../ring/placement.ts';
-import { isMajority } from './quorum.ts';
+import { countIn, isMajority } from './quorum.ts';
 import type { Pending, Quorum } from './state.ts';
 
 /** The replaceable decisions of the core. */
@@ -64,3 +64,12 @@ export const RULES: Rules = {
   pullers: ({ owners, next }, hasLostData) => next ?? (hasLostData ? owners : []),
   transferSources: ({ holders }) => holders,
 };
+
+/** Asserts that W distinct members have stored a write that is about to be acknowledged. */
+export function assertWritten(rules: Rules, quorum: Quorum, stored: readonly NodeId[]): void {
+  if (rules.countsFallbacks !== RULES.countsFallbacks) return;
+  const { owners, needed, next, nextNeeded, fallbacks, isSloppy } = quorum;
+  const hints = isSloppy ? countIn(fallbacks, stored) : 0;
+  const hasQuorum = countIn(owners, stored) + hints >= needed && countIn(next, stored) + hints >= nextNeeded;
+  assert(hasQuorum, 'W acknowledgements before a write succeeds');
+}

@@ -1,5 +1,5 @@
 /** Elections: campaigning, voting and counting votes. @paper Raft §5.2, §5.4.1; Ongaro's thesis §9.6 */
-import type { NodeId } from '@troupe/protocol';
+import { assert, type NodeId } from '@troupe/protocol';
 import { jointVoteResult } from '@troupe/quorum';
 import type { LogIndex, Term } from '../log/entry.ts';
 import { lastIndexOf, lastTermOf } from '../log/log.ts';
@@ -8,6 +8,7 @@ import { votersOf } from '../membership/membership.ts';
 import type { PreVote, PreVoteReply, RaftMessage, RequestVote, RequestVoteReply } from '../messages/messages.ts';
 import { wakeVoters } from '../replication/quiescence.ts';
 import { giveUpTransfer } from '../requests/pending.ts';
+import { RULES } from '../rules.ts';
 import type { RaftState, Step } from '../state.ts';
 import { sendWhenDurable, writeHardState } from '../storage/persistence.ts';
 import {
@@ -87,6 +88,8 @@ export function onRequestVote(step: Step, from: NodeId, message: RequestVote): v
   if (voteGranted) {
     if (volatile.role === 'pre-candidate') becomeFollower(step, durable.term, null);
     if (!hasVoted) {
+      const { term, vote } = durable;
+      if (rules.mayVoteFor === RULES.mayVoteFor) assert(vote === null, 'one vote in a term', { term, vote, from });
       durable.vote = from;
       writeHardState(step);
     }

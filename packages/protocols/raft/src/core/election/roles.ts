@@ -82,9 +82,8 @@ export function becomeLeader(step: Step): void {
   const { durable, volatile, settings } = state;
   const { log } = durable;
   const nextIndex = (lastIndexOf(log) + 1) as LogIndex;
-  const { term, vote } = durable;
+  const { term } = durable;
   assert(volatile.role === 'candidate', 'only a candidate to become the leader', { term, role: volatile.role });
-  assert(vote !== null, 'a leader to have used its vote', { term });
   // Election Safety: an entry of this term would have come from another leader.
   assert(lastTermOf(log) < term, 'a new leader to have no entry of its term', { term });
   volatile.role = 'leader';

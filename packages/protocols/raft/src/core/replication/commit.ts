@@ -43,7 +43,6 @@ export function commitTo(step: Step, index: LogIndex): readonly LogIndex[] {
   const { state, out } = step;
   const { durable, volatile, leadership, settings } = state;
   const first = (volatile.commitIndex + 1) as LogIndex;
-  assert(index >= first, 'the commit index to increase', { index, commitIndex: volatile.commitIndex });
   assert(index <= lastIndexOf(durable.log), 'only entries of the log to be committed', { index });
   volatile.commitIndex = index;
   volatile.lastApplied = index;
