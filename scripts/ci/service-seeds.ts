@@ -1,6 +1,6 @@
 /**
- * A step of CI. Runs seeds of `stack` and `standalone` for each service, and checks that they find every injected bug.
- * All seeds share this thread, because starting and warming up a simulator costs more than a few seeds.
+ * A step of CI. Runs seeds of `stack`, `standalone` and `replacement` for each service, and checks that they find every
+ * injected bug. All seeds share this thread, because starting a simulator costs more than a few seeds.
  *
  * No seed has to keep its course. A service's seeds continue until its `sometimes` conditions are reached, and they
  * include the seeds that find its bugs. Arguments such as `stack` or `stack:cache` select simulations.
@@ -8,9 +8,11 @@
 import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
 import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim/src/index.ts';
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
+import { bugs as replacementBugs } from '../../packages/testing/simulations/src/replacement.bug.ts';
 import type { ServiceSimulation } from '../../packages/testing/simulations/src/stack/focus.ts';
 import type { ServiceBug } from '../../packages/testing/simulations/src/stack/method.bug.ts';
 import { MISTAKE_CONDITIONS } from '../../packages/testing/simulations/src/stack/mistakes.ts';
+import * as replacement from '../../packages/testing/simulations/src/stack/replacement.ts';
 import * as stack from '../../packages/testing/simulations/src/stack/stack.ts';
 import * as standalone from '../../packages/testing/simulations/src/stack/standalone.ts';
 import { bugs as stackBugs } from '../../packages/testing/simulations/src/stack.bug.ts';
@@ -85,6 +87,7 @@ guardCores();
 for (const [{ default: whole, focused }, bugs] of [
   [stack, stackBugs],
   [standalone, standaloneBugs],
+  [replacement, replacementBugs],
 ] as const) {
   const nameOf = ({ service }: ServiceBug): string => `${whole.name}:${service}`;
   for (const bug of bugs) if (!focused.some(({ name }) => name === nameOf(bug))) fail(`${nameOf(bug)} does not exist.`);

@@ -95,7 +95,7 @@ export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name)
 );
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
-export const BY_SERVICE: readonly string[] = ['stack', 'standalone'];
+export const BY_SERVICE: readonly string[] = ['stack', 'standalone', 'replacement'];
 
 /** A condition that this multiple of the seeds does not reach fails CI. Make such a condition more likely. */
 const EXTENSION_MAX = 20;

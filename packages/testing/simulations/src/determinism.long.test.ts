@@ -4,7 +4,13 @@ import { SIMULATION_NAMES } from './registry.ts';
 import { load } from './runnable.ts';
 
 /** Each seed of these simulations takes seconds. */
-const FEWER_SEEDS: Readonly<Record<string, number>> = { deployment: 51, model: 51, stack: 51, standalone: 51 };
+const FEWER_SEEDS: Readonly<Record<string, number>> = {
+  deployment: 51,
+  model: 51,
+  replacement: 51,
+  stack: 51,
+  standalone: 51,
+};
 
 /** CI's own seeds reach the conditions, so the short form checks only determinism. */
 const IS_SHORT = process.env['TROUPE_LONG'] === 'short';

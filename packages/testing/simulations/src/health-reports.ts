@@ -50,6 +50,11 @@ export async function healthOf(world: World, process: string): Promise<Report> {
 /** Waits for the end of the faults, and returns the first process that then reports no problem. */
 export async function whenHealthy(world: World, processes: readonly string[]): Promise<string> {
   while (!world.isHealed) await world.sleep(POLL_TICKS);
+  return await untilHealthy(world, processes);
+}
+
+/** Returns the first process that reports no problem. No fault may prevent that. */
+export async function untilHealthy(world: World, processes: readonly string[]): Promise<string> {
   // A report costs more than a second of idle time, so a long wait is polled less often.
   for (const since = world.now; ; await world.sleep(Math.max(POLL_TICKS, (world.now - since) >> 3))) {
     const process = world.pick('reporting process', processes);

@@ -43,6 +43,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   'pbft-parties': () => import('./pbft-parties.ts'),
   queue: () => checkingLog(import('@troupe/queue/sim')),
   raft: () => import('@troupe/raft/sim'),
+  replacement: () => import('./stack/replacement.ts'),
   saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
   stack: () => import('./stack/stack.ts'),

@@ -19,6 +19,14 @@ export function changeMembers({ handle, options }: Caller<MemberChanges>, _: nul
   return handle.replaceMember(CHANGED_MEMBER, options);
 }
 
+/** Every workload whose handle has `replaceMember` has this operation. */
+export function replaceMember(
+  { handle, options }: Caller<MemberChanges & { readonly group?: MemberChanges }>,
+  member: string,
+): Promise<void> {
+  return (handle.group ?? handle).replaceMember(member, options);
+}
+
 interface Comparable {
   compareReplicas?(options: Caller<unknown>['options']): Promise<ReplicaComparison[]>;
   readonly group?: Comparable;

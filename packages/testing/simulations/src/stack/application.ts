@@ -4,10 +4,10 @@ import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import { type CreateOptions, createSystem } from '@troupe/threads';
-import { compareReplicas } from './administration.ts';
+import { compareReplicas, replaceMember } from './administration.ts';
 import type { Run } from './run.ts';
 import type { Caller, Result, Settings, Workload } from './workload.ts';
-import { WORKLOADS } from './workloads/index.ts';
+import { ALL_WORKLOADS } from './workloads/index.ts';
 
 /** One operation that a client sends to a process. */
 export interface Request {
@@ -96,7 +96,7 @@ function systemOptions({ settings: { hasWorker }, threads, clusterTimeouts }: Ru
   return { nodes: hasWorker ? ['n1'] : 'inline', cluster };
 }
 
-const workloadOf = (service: string): Workload => WORKLOADS.find(({ name }) => name === service) as Workload;
+const workloadOf = (service: string): Workload => ALL_WORKLOADS.find(({ name }) => name === service) as Workload;
 
 /** Uses a service as an application's actor does. */
 export const Agent = defineActor(import.meta, 'Agent', {
@@ -128,7 +128,7 @@ async function perform(
   surroundings: Omit<Caller<unknown>, 'handle' | 'options'>,
 ): Promise<Result<unknown>> {
   const workload = workloadOf(service);
-  const operation = Reflect.get({ compareReplicas, ...workload.operations }, name) as (
+  const operation = Reflect.get({ compareReplicas, replaceMember, ...workload.operations }, name) as (
     caller: Caller<unknown>,
     argument: unknown,
   ) => unknown;

@@ -44,16 +44,21 @@ export class Clients {
   }
 
   /** Performs random operations until the virtual time `end`, or until enough have succeeded after the faults. */
-  async operate(end = Infinity): Promise<void> {
+  operate(end = Infinity): Promise<void> {
+    const world = this.#world;
+    return this.operateWhile(
+      (calls) => (calls < CALLS_AFTER_FAULTS || world.observed.draining !== undefined) && world.now < end,
+    );
+  }
+
+  /** @param continues receives the number of calls of one client that have succeeded after the faults */
+  async operateWhile(continues: (calls: number) => boolean, pauseMax = PAUSE_MAX): Promise<void> {
     const world = this.#world;
     const history = world.observed.historyOf(this.#workload);
     const operate = async (client: StackClient): Promise<void> => {
-      while (
-        (client.callsAfterFaults < CALLS_AFTER_FAULTS || world.observed.draining !== undefined) &&
-        world.now < end
-      ) {
+      while (continues(client.callsAfterFaults)) {
         await this.#workload.operate(client, history);
-        await world.sleep(1 + world.choose('pause', PAUSE_MAX));
+        await world.sleep(1 + world.choose('pause', pauseMax));
       }
     };
     await Promise.all(this.#all.map(operate));
@@ -70,8 +75,13 @@ export class Clients {
 
   /** Runs the clients to their end, and reads the final state once the operator has finished. */
   async complete(operating?: Promise<void>): Promise<void> {
-    const { observed, whenUp } = this.#world;
     await Promise.all([this.operate(), operating]);
+    await this.finish();
+  }
+
+  /** Reads the final state. The clients must have stopped. */
+  async finish(): Promise<void> {
+    const { observed, whenUp } = this.#world;
     await Promise.all(observed.processesOf(this.#workload).map(whenUp));
     await this.#workload.finish(this.#all[0] as StackClient, observed.historyOf(this.#workload));
     if (this.#workload.probe !== undefined && !observed.isLocal) await this.#compareReplicas();

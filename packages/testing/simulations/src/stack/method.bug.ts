@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { currentProcess } from '@troupe/actors/host';
 import { assertDefined } from '@troupe/protocol';
-import { main } from './application.ts';
+import type { main } from './application.ts';
 import type { ServiceSimulation } from './focus.ts';
 
 type Method = (...args: unknown[]) => unknown;
@@ -35,13 +35,16 @@ export function methodBug({ method: [file, className, name], replacement, ...abo
     prototype[name] = function (this: never, ...args: never[]): unknown {
       return faulty.has(running()) ? replacement.call(this, original.bind(this), ...args) : original.apply(this, args);
     };
-    const faultyMain: typeof main = (process) => {
-      faulty.add(running());
-      return main(process);
-    };
+    const withBug =
+      (start: typeof main): typeof main =>
+      (process) => {
+        faulty.add(running());
+        return start(process);
+      };
+    const mains = Object.entries(simulation.processes as Record<string, typeof main>);
     return {
       ...simulation,
-      processes: Object.fromEntries(Object.keys(simulation.processes).map((each) => [each, faultyMain])),
+      processes: Object.fromEntries(mains.map(([each, start]) => [each, withBug(start)])),
     };
   };
   return { ...about, inject };

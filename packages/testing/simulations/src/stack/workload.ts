@@ -13,6 +13,12 @@ export interface Workload<Handle = unknown, Operations = AnyOperations, History 
   readonly canJoin?: boolean;
   /** Whether a process with an empty disk gets its data back without an option. */
   readonly refills?: boolean;
+  /** Creates the empty store that replaces a member's lost one. */
+  bootstrap?(directory: string, member: string): Promise<void>;
+  /** The folders of the service's directory that each hold a store of every member. @default ['.'] */
+  readonly storeFolders?: readonly string[];
+  /** Whether the members cannot run on the threads of one process. */
+  readonly needsProcesses?: boolean;
   /** Whether a process on an older copy of its disk catches up, instead of being rejected. */
   readonly repairsOlderCopy?: boolean;
   /** A call that needs a quorum and is part of no history. Absent if the service needs all of its processes. */

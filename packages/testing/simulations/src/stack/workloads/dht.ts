@@ -39,6 +39,7 @@ export const dhtWorkload = defineWorkload({
   hasAnySize: true,
   probe: ['put', [`${STRONG}probe`, 0, 'strong']],
   refills: true,
+  storeFolders: ['members', 'raft'],
   start: (system, placement): Promise<DhtCaller['handle']> =>
     dht.start<string>(system, {
       ...placement,

@@ -7,10 +7,11 @@ import { lockWorkload } from './lock.ts';
 import { membershipWorkload } from './membership.ts';
 import { ownServiceWorkload } from './own-service.ts';
 import { paxosWorkload } from './paxos.ts';
-import { pbftWorkload } from './pbft.ts';
+import { partiesWorkload, pbftWorkload } from './pbft.ts';
 import { queueWorkload } from './queue.ts';
 import { raftWorkload } from './raft.ts';
 import { sagaWorkload } from './saga.ts';
+import { setWorkloads } from './sets.ts';
 import { stalledConsumerWorkload } from './stalled-consumer.ts';
 import { transactionWorkload } from './transaction.ts';
 import { workflowWorkload } from './workflow.ts';
@@ -33,3 +34,6 @@ export const WORKLOADS: readonly Workload[] = [
   queueWorkload,
   ownServiceWorkload,
 ];
+
+/** Also has the services that only `replacement` runs. */
+export const ALL_WORKLOADS: readonly Workload[] = [...WORKLOADS, partiesWorkload, ...setWorkloads];

@@ -1,0 +1,175 @@
+/**
+ * An operator replaces the disk of every member in turn, as the manual describes, and waits only until health is ok. Then
+ * all processes lose power. The service must keep the promises of `stack`, as if it had kept its disks.
+ */
+import { NO_BROKER_FAULTS, type SimulatedProcess } from '@troupe/sim';
+import { DefaultsPlan } from '@troupe/sim/internal';
+import { untilHealthy } from '../health-reports.ts';
+import { withLogCheck } from '../log-watch.ts';
+import { type Application, main } from './application.ts';
+import { Clients, type World } from './clients.ts';
+import { focusOnEach, type ServiceSimulation } from './focus.ts';
+import { propertiesOf } from './properties.ts';
+import { PROCESSES, Run } from './run.ts';
+import type { Placement, Workload } from './workload.ts';
+import { ALL_WORKLOADS } from './workloads/index.ts';
+
+/** The scenario ends the delays itself, after the power loss. */
+const SAFETY_TICKS = 1_000_000;
+const CONDITIONS = ['while idle', 'under load', 'on threads', 'across processes'] as const;
+/** The longest pause of a client under load, in ticks. */
+const PAUSE_MAX = 400;
+const INTERRUPTION_TICKS = 600;
+const INVITATION_TICKS = 6_000;
+const DISK_TICKS = [0, 0, 5, 20];
+
+class ReplacementRun extends Run {
+  override readonly crashesOnReply = false;
+  override readonly defaults = new DefaultsPlan(() => 0);
+  override hasAllDisks = false;
+  readonly workload: Workload;
+  /** Whether the store of the replaced member still needs its `bootstrap`. */
+  needsBootstrap = false;
+  /** Whether the operator calls `replaceMember`, instead of starting the member with `storage.join`. */
+  isInvited = false;
+
+  constructor(workload: Workload, choose: (label: string, n: number) => number) {
+    const isOnThreads = workload.needsProcesses !== true && choose('on threads', 2) === 1;
+    const isLarge = !isOnThreads && workload.hasAnySize === true && choose('five members', 8) === 7;
+    super([isLarge ? { ...workload, processes: PROCESSES.slice(0, 5) } : workload], choose, false);
+    this.workload = this.workloads[0] as Workload;
+    const { hasWorker, node } = this.settings;
+    if (isOnThreads) this.threads = { a: node, b: hasWorker ? 'n2' : 'main', c: hasWorker ? 'n3' : 'main', d: 'main' };
+  }
+
+  override placementOf(workload: Workload, process: string): Placement {
+    const { storage, ...placement } = super.placementOf(workload, process);
+    const joins = workload.canJoin === true && !this.isInvited && this.replacesIn(process);
+    return { ...placement, storage: { directory: storage.directory, create: true, ...(joins && { join: true }) } };
+  }
+
+  replacesIn(process: string): boolean {
+    return this.replaced !== undefined && this.processOf(this.replaced) === process;
+  }
+
+  processOf(member: string): string {
+    return this.threads === undefined ? member : 'a';
+  }
+}
+
+async function bootstrapAndStart(process: SimulatedProcess<Run>): Promise<Application> {
+  const run = process.observed as ReplacementRun;
+  const { workload, replaced } = run;
+  if (run.needsBootstrap && run.replacesIn(process.name)) {
+    await workload.bootstrap?.(run.placementOf(workload, process.name).storage.directory, replaced as string);
+    run.needsBootstrap = false;
+  }
+  return await main(process);
+}
+
+/** Returns the simulation for a choice of services. */
+export function replacementOf(workloads: readonly Workload[]): ServiceSimulation {
+  const { always, finally: promises } = propertiesOf(workloads, []);
+  return withLogCheck<Record<string, Application>, Run>({
+    name: 'replacement',
+    nodeApis: 'simulate',
+    observed: (choose) => new ReplacementRun(workloads[choose('service', workloads.length)] as Workload, choose),
+    variesThresholds: true,
+    processes: Object.fromEntries(PROCESSES.map((name) => [name, bootstrapAndStart])),
+    shape: (run) => run.processesOf(run.workloads[0] as Workload),
+    // The replaced member is the one fault that a group must tolerate, so there are only delays.
+    faults: {
+      processes: { crashes: () => 0, pauses: false, threadCrashes: false },
+      network: { partitions: false, slowMax: 0 },
+      connections: { resets: false, stallMax: 0, halfOpen: false },
+      broker: NO_BROKER_FAULTS,
+    },
+    safetyTicks: SAFETY_TICKS,
+    livenessTicks: 180_000,
+    run: replaceAll,
+    always,
+    finally: promises,
+    sometimes: Object.fromEntries(
+      CONDITIONS.map((name) => [`all disks are replaced ${name}`, ({ observed }) => observed.reached.has(name)]),
+    ),
+  });
+}
+
+async function replaceAll(world: World): Promise<void> {
+  const run = world.observed as ReplacementRun;
+  const { workload } = run;
+  const clients = new Clients(world, workload);
+  await Promise.all(world.processes.map(world.whenUp));
+  await clients.operate(world.now + 50 + world.choose('time of the first replacement', 500));
+
+  const isUnderLoad = world.choose('under load', 2) === 1;
+  let isReplacing = true;
+  const load = clients.operateWhile(() => isUnderLoad && isReplacing, PAUSE_MAX);
+  await untilHealthy(world, world.processes);
+  for (let left = workload.processes; left.length > 0; ) {
+    const member = world.pick('replaced member', left);
+    left = left.filter((other) => other !== member);
+    await replace(world, run, member);
+  }
+  isReplacing = false;
+
+  run.replaced = undefined;
+  for (const process of world.processes) world.kill(process, { powerLoss: true });
+  world.heal();
+  await Promise.all([load, ...world.processes.map(world.start)]);
+  await clients.finish();
+  run.reached.add(isUnderLoad ? 'under load' : 'while idle');
+  run.reached.add(run.threads === undefined ? 'across processes' : 'on threads');
+}
+
+async function replace(world: World, run: ReplacementRun, member: string): Promise<void> {
+  const { workload } = run;
+  const process = run.processOf(member);
+  const disk = world.disk(process);
+  run.replaced = member;
+  if (world.choose('stop gracefully', 2) === 1) await world.stop(process);
+  else world.kill(process, { powerLoss: true });
+
+  if (run.threads === undefined) {
+    disk.wipe();
+  } else {
+    const { directory } = run.placementOf(workload, process).storage;
+    for (const folder of workload.storeFolders ?? ['.']) {
+      await disk.remove(`${directory}/${folder}/${member}`);
+      await disk.syncDirectory(`${directory}/${folder}`);
+    }
+  }
+  run.needsBootstrap = true;
+  disk.slow(world.pick('disk delay', DISK_TICKS));
+  // A resource is a second group, which the call would not replace.
+  const hasCall = workload.canJoin === true && 'changeMembers' in workload.operations && workload.hasResource !== true;
+  run.isInvited = hasCall && run.threads === undefined && world.choose('replaceMember', 3) === 2;
+  if (run.isInvited) {
+    await invite(world, run, member);
+  } else if (world.choose('interruption', 4) === 3) {
+    void world.start(process);
+    await world.sleep(1 + world.choose('time of the interruption', INTERRUPTION_TICKS));
+    world.kill(process, { powerLoss: true });
+  }
+  await world.start(process);
+  await untilHealthy(world, world.choose('ask any process', 2) === 1 ? world.processes : [process]);
+  disk.slow(0);
+}
+
+/** Calls `replaceMember` in another process, and returns while that call waits for the member's process. */
+async function invite(world: World, { workload }: ReplacementRun, member: string): Promise<void> {
+  const timeout = 60_000;
+  const request = { service: workload.name, name: 'replaceMember', argument: member, timeout, abortAfter: timeout };
+  const other = member === 'a' ? 'b' : 'a';
+  void world
+    .call(other, (application) => application.perform({ ...request, isFromActor: false }), { timeout })
+    .catch(() => {});
+  await world.sleep(INVITATION_TICKS);
+}
+
+const REPAIRABLE = ALL_WORKLOADS.filter(({ canJoin, refills, bootstrap }) => canJoin || refills || bootstrap);
+
+export default replacementOf(REPAIRABLE);
+
+/** The simulations of one service each. */
+export const focused = focusOnEach(REPAIRABLE, replacementOf);
