@@ -1,5 +1,5 @@
 /**
- * Runs eleven protocols on three threads. The `.sim.ts` files simulate them, with planted mistakes:
+ * Runs twelve protocols on three threads. The `.sim.ts` files simulate them, with planted mistakes:
  *
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000
  *     npx troupe sim ./examples/protocols/abd.sim.ts --seeds 1000 --bug no-write-back
@@ -9,6 +9,7 @@ import { setTimeout } from 'node:timers/promises';
 import { createSystem } from 'troupe';
 import { Abd } from './abd.ts';
 import { Bracha } from './bracha.ts';
+import { Fifo } from './broadcasts.ts';
 import { Chain } from './chain.ts';
 import { Gossip } from './gossip.ts';
 import { RaftLog } from './log.ts';
@@ -65,6 +66,13 @@ await using broadcast = await Bracha.start(system, options);
 await broadcast.ask.add(7, { member: 'n2' });
 assert.deepEqual(await broadcast.ask.read(undefined, { member: 'n2' }), [7]);
 console.log('Bracha: n2 has delivered its broadcast');
+
+await using ordered = await Fifo.start(system, options);
+for (const value of [1, 2, 3]) await ordered.ask.add(value, { member: 'n1' });
+const delivered = () => ordered.ask.read(undefined, { member: 'n3' });
+for (let polls = 0; polls < 1_000 && (await delivered()).length < 3; polls++) await setTimeout(10);
+assert.deepEqual(await delivered(), [1, 2, 3]);
+console.log('FIFO broadcast: n3 has delivered the messages of n1 in order');
 
 await using numbers = await Numbers.start(system, options);
 const issued = await Promise.all(nodes.map((member) => numbers.ask.generate(undefined, { member })));

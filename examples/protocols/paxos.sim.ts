@@ -1,6 +1,6 @@
 import { protocol } from 'troupe/compose';
 import { CONSENSUS, simulation } from 'troupe/workloads';
-import { type Proposal, paxos } from './paxos.ts';
+import { type Acceptor, type Proposal, paxos } from './paxos.ts';
 
 export default simulation(paxos, CONSENSUS);
 
@@ -8,9 +8,9 @@ const mistaken = protocol({
   ...paxos.definition,
   writes: {
     ...paxos.definition.writes,
-    accept(state: { accepted: Proposal }, proposal: Proposal): boolean {
+    accept(state: Acceptor, proposal: Proposal): Acceptor {
       state.accepted = proposal;
-      return true;
+      return { promised: proposal, accepted: proposal };
     },
   },
 });

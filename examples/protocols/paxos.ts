@@ -3,10 +3,12 @@
  *
  * @paper Lamport: Paxos made simple (2001)
  */
-import { defineProtocol, protocol } from 'troupe/compose';
+import { isTroupeError } from 'troupe';
+import { defineProtocol, protocol, type QuorumCallOptions } from 'troupe/compose';
 
 type Ballot = { round: number; proposer: string };
 export type Proposal = Ballot & { value: unknown };
+export type Acceptor = { promised: Ballot; accepted: Proposal };
 
 const NONE: Proposal = { round: 0, proposer: '', value: null };
 const isBelow = (a: Ballot, b: Ballot): boolean =>
@@ -15,31 +17,41 @@ const higher = <B extends Ballot>(a: B, b: B): B => (isBelow(a, b) ? b : a);
 
 export const paxos = protocol({
   name: 'paxos',
-  init: () => ({ promised: NONE as Ballot, accepted: NONE }),
+  init: (): Acceptor => ({ promised: NONE, accepted: NONE }),
   writes: {
     prepare(state, ballot: Ballot) {
       state.promised = higher(state.promised, ballot);
       return state;
     },
     accept(state, proposal: Proposal) {
-      if (isBelow(proposal, state.promised)) return false;
-      state.promised = state.accepted = proposal;
-      return true;
+      if (!isBelow(proposal, state.promised)) state.promised = state.accepted = proposal;
+      return state;
     },
   },
   on: {
     *propose({ majority, id, sleep, random }, own: unknown) {
-      for (let round = 1, attempt = 1; ; attempt++) {
-        const ballot = { round, proposer: id };
-        const answers = yield* majority.prepare(ballot);
-        const promised = answers.map((answer) => answer.promised).reduce(higher);
-        const latest = answers.map((answer) => answer.accepted).reduce(higher);
-        const value = latest.round > 0 ? latest.value : own;
-        // A proposal that a majority has accepted is already chosen.
-        if (latest.round > 0 && !answers.some(({ accepted }) => isBelow(accepted, latest))) return value;
-        if (!isBelow(ballot, promised) && (yield* majority.accept({ ...ballot, value })).every(Boolean)) return value;
-        round = promised.round + 1;
-        yield* sleep(random(20 * attempt));
+      for (let round = 0, attempt = 1; ; attempt++) {
+        const ballot = { round: ++round, proposer: id };
+        const options: QuorumCallOptions<Acceptor> = {
+          where: ({ promised }) => !isBelow(ballot, promised),
+          // A rejection has the higher ballot, which the next attempt must exceed.
+          onRejected: ({ promised }) => void (round = Math.max(round, promised.round)),
+          // The member that would decide the quorum may be down.
+          timeout: 100 * attempt,
+        };
+        try {
+          const accepted = (yield* majority.prepare(ballot, options)).map((acceptor) => acceptor.accepted);
+          const latest = accepted.reduce(higher);
+          // A proposal that a majority has accepted is already chosen.
+          if (latest.round > 0 && !accepted.some((proposal) => isBelow(proposal, latest))) return latest.value;
+          const value = latest.round > 0 ? latest.value : own;
+          yield* majority.accept({ ...ballot, value }, options);
+          return value;
+        } catch (error) {
+          if (!isTroupeError(error, 'TROUPE_PROTOCOL_NO_QUORUM') && !isTroupeError(error, 'TROUPE_PROTOCOL_TIMEOUT'))
+            throw error;
+        }
+        yield* sleep(random(50 * attempt));
       }
     },
   },

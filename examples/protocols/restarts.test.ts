@@ -4,6 +4,8 @@ import { join } from 'node:path';
 import { createSystem } from 'troupe';
 import { expect, it } from 'vitest';
 import { Bracha } from './bracha.ts';
+import { Fifo } from './broadcasts.ts';
+import { Paxos } from './paxos.ts';
 import { PrimaryBackup } from './primary-backup.ts';
 import { Numbers } from './ricart-agrawala.ts';
 import { Sessions } from './sessions.ts';
@@ -21,6 +23,29 @@ it('the protocols that wait continue after a restart on threads', async () => {
     await using numbers = await Numbers.start(system, options('numbers'));
     const issued = await Promise.all(nodes.map((member) => numbers.ask.generate(undefined, { member })));
     expect(issued.toSorted()).toEqual(run === 1 ? [1, 2, 3] : [4, 5, 6]);
+
+    // The clients give up while they hold the lock or wait for it.
+    await using impatient = await Numbers.start(system, { ...options('impatient'), name: 'impatient' });
+    const limits = [{ timeout: 1 }, { timeout: 30 }, { signal: AbortSignal.timeout(5) }];
+    await Promise.allSettled(
+      nodes.flatMap((member) =>
+        [...limits, ...limits].map((limit) => impatient.ask.generate(undefined, { member, ...limit })),
+      ),
+    );
+    const later = nodes.map((member) => impatient.ask.generate(undefined, { member, timeout: 60_000 }));
+    expect(new Set(await Promise.all(later)).size).toBe(3);
+
+    await using paxos = await Paxos.start(system, options('paxos'));
+    expect(await paxos.ask.propose(run, { member: `n${run}` })).toBe(1);
+
+    // The first run stops while its last messages are in flight.
+    await using fifo = await Fifo.start(system, options('fifo'));
+    await Promise.all([1, 2, 3].map((count) => fifo.ask.add(10 * run + count, { member: 'n1' })));
+    if (run === 2)
+      for (const member of nodes)
+        await expect
+          .poll(() => fifo.ask.read(undefined, { member }), { timeout: 60_000 })
+          .toEqual([11, 12, 13, 21, 22, 23]);
 
     await using register = await PrimaryBackup.start(system, options('register'));
     await using sessions = await Sessions.start(system, options('sessions'));

@@ -15,6 +15,7 @@ async function firstViolated(simulation: never, seeds: number): Promise<string |
 describe.each([
   ['abd', 'the register is linearizable', 30],
   ['bracha', 'all members deliver the same values', 5],
+  ['broadcasts', "all members deliver the same messages, in each sender's order", 5],
   ['chain', 'the store is linearizable', 30],
   ['gossip', 'the counter converges to the sum', 30],
   ['log', 'the logs are linearizable', 30],
@@ -33,6 +34,16 @@ describe.each([
   it('fails it with the planted mistake', async () => {
     expect(await firstViolated(bugs[0].inject() as never, 1_000)).toBe(property);
   });
+});
+
+it.each([
+  ['broadcasts', 'no-recovery'],
+  ['broadcasts', 'lossy'],
+  ['ricart-agrawala', 'lock-in-request'],
+])('%s fails with the mistake %s', async (name, mistake) => {
+  const { bugs } = await import(`./${name}.sim.ts`);
+  const { inject } = bugs.find(({ id }: { id: string }) => id === mistake);
+  expect(await firstViolated(inject() as never, 200)).toMatch(/same messages|answers in the end/);
 });
 
 it('the explorer tells the lock from one that does not defer its answers', () => {

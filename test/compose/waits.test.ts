@@ -1,5 +1,5 @@
 import { Refusal } from 'troupe';
-import { type GeneratorContext, protocol } from 'troupe/compose';
+import { type GeneratorContext, protocol, type QuorumCallOptions } from 'troupe/compose';
 import { checkCore } from 'troupe/protocol/testing';
 import { coreRunnable, explore, RandomChooser } from 'troupe/sim';
 import { withSnapshots } from 'troupe/snapshot';
@@ -142,6 +142,8 @@ describe('parallel and race', () => {
     [({ until }) => until(true as never), 'a function of the state'],
     [({ local }) => local.total(undefined, { where: Boolean } as never), 'at most { timeout }'],
     [({ all }) => all.total(undefined, { where: (async () => false) as never }), 'synchronous'],
+    [({ all }) => all.total(undefined, { onRejected() {} }), "to have 'where' or 'same'"],
+    [({ all }) => all.total(undefined, { where: Boolean, *onRejected() {} }), 'no generator'],
   ])('reject a mistake (%#)', (run, text) => {
     expect(resultOf(run).error.message).toContain(text);
   });
@@ -189,6 +191,35 @@ describe('a quorum with a test', () => {
     }
     const core = protocol({ ...base.definition, on: { generate } });
     expect(await violationOf(simulation(core, UNIQUE_IDS), 30)).toContain('A replay skips the functions of where');
+  });
+
+  it.each<[string, QuorumCallOptions<{ view: number }>, string[], number]>([
+    ['returns', { where: ({ view }) => view === 1 }, ['n1 0', 'done'], 0],
+    ['has no quorum', { where: ({ view }) => view === 0 }, ['n2 1', 'n3 1', 'TROUPE_PROTOCOL_NO_QUORUM'], 0],
+    ['times out', { where: ({ view }) => view === 0, timeout: 500 }, ['n2 1', 'TROUPE_PROTOCOL_TIMEOUT'], 1],
+    ['compares', { same: ({ view }) => view }, ['n1 0', 'done'], 0],
+  ])('passes the other results to onRejected when it %s, also in a branch and a replay', (_name, test, notes, down) => {
+    for (const isBranch of [false, true]) {
+      const core = running(function* ({ majority, local, parallel }) {
+        const seen: string[] = [];
+        const call = majority.status(undefined, {
+          ...test,
+          onRejected: ({ view }, from) => seen.push(`${from} ${view}`),
+        });
+        try {
+          yield* isBranch ? parallel([call, local.total()]) : call;
+          seen.push('done');
+        } catch (error) {
+          seen.push((error as { code: string }).code);
+        }
+        for (const note of seen) yield* local.note(note);
+      });
+      const network = new Network(core);
+      if (down > 0) network.crash(n3);
+      network.ask('run');
+      expect(network.state(n1).data.notes).toEqual(notes);
+      checkCore(core as never, network.runs.slice(0, 1));
+    }
   });
 
   it('throws once no quorum is possible', () => {

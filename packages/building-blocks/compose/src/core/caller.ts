@@ -15,7 +15,7 @@ import { answerReaction, leaseEnd, onReactionStarted, TASKS_MAX } from './reacti
 import { cancelRound, endSend, removeRound, startRound } from './rounds.ts';
 import type { Action, Answers, CallCause, Cause, MemberState, Round, Step, Task } from './state.ts';
 import { pack } from './table/values.ts';
-import { countTested } from './tested-quorum.ts';
+import { countTested, withRejected } from './tested-quorum.ts';
 import { reportUnawaited } from './unawaited.ts';
 
 /** With more tasks than this, a new one waits for the requests in the mailbox, so that they share messages and records. */
@@ -174,7 +174,8 @@ export function onRoundTimeout(step: Step, sequence: number): void {
 const timeoutOf = (round: Round, ticks: number): HandlerReply =>
   timedOut(nameOf(round.wait), ticks, missingIn(round), round.wait.kind !== 'until');
 
-function endRound(step: Step, sequence: number, round: Round, reply: HandlerReply): void {
+function endRound(step: Step, sequence: number, round: Round, result: HandlerReply): void {
+  const reply = round.wait.reportsRejected ? withRejected(round, result) : result;
   removeRound(step, sequence, round);
   const task = step.state.tasks.get(round.task) as Task;
   const { branch } = round;

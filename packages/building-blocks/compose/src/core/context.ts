@@ -4,11 +4,11 @@ import { type BranchRunner, join, REUSED_BRANCH } from './branches.ts';
 import type { GeneratorContext, MemberCallOptions, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
-import { copy, errorOf, type HandlerReply } from './outcome.ts';
+import { copy, errorOf } from './outcome.ts';
 import { partReply, unpack } from './part-values.ts';
 import { deferPartRequest } from './parts.ts';
 import { startSend, testsOf } from './rounds.ts';
-import type { Part, Step, Task, Wait } from './state.ts';
+import type { Part, RoundResult, Step, Task, Wait } from './state.ts';
 import { pack } from './table/values.ts';
 
 /** The execution that a context belongs to. */
@@ -30,8 +30,10 @@ export class Context implements Api {
 
   constructor(runner: Runner) {
     this.#runner = runner;
-    const { parts } = runner.step.program;
+    const { parts, indicates } = runner.step.program;
     for (const name in parts) Reflect.set(this, name, this.#partCalls(name, parts[name] as Part));
+    if (indicates !== undefined)
+      Reflect.set(this, 'indicate', (...values: unknown[]) => this.#indicate(indicates(...values)));
   }
 
   // Release 0.5 lacked these getters, so a part or a field that the program assigns hides them.
@@ -140,6 +142,11 @@ export class Context implements Api {
     return () => this.#runner.perform(['now'], () => this.#runner.step.now);
   }
 
+  #indicate(indication: unknown): void {
+    const packed = pack(indication, 'indication');
+    this.#runner.perform(['indicate', packed], () => this.#runner.step.out.indicate(unpack(packed)));
+  }
+
   #members(given: readonly unknown[]): NodeId[] {
     const { nodes } = this;
     const members = nodes.filter((node) => Array.isArray(given) && given.includes(node));
@@ -169,19 +176,27 @@ export class Context implements Api {
 
   #calls<Calls>(members: readonly NodeId[], size: number, isSingle: boolean): Calls {
     return this.#methods((handler, payload, options) =>
-      !isSingle && isObject(options) && ('where' in options || 'same' in options)
+      !isSingle && isObject(options) && ('where' in options || 'same' in options || 'onRejected' in options)
         ? this.#testedCall({ handler, payload: copy(payload), members, size }, options)
         : this.#wait({ handler, payload: copy(payload), members, size, timeout: timeoutOf(options) }, isSingle),
     );
   }
 
-  #testedCall(call: Omit<Wait, 'timeout'>, { where, same, ...options }: QuorumCallOptions<unknown>): Waiting<unknown> {
+  #testedCall(call: Omit<Wait, 'timeout'>, given: QuorumCallOptions<unknown>): Waiting<unknown> {
+    const { where, same, onRejected, ...options } = given;
     for (const test of [where, same])
       assertOption(test === undefined || typeof test === 'function', "'where' and 'same' to be functions", test);
     const timeout = timeoutOf(options);
-    const wait: Wait = call.size === 0 ? { ...call, timeout } : { ...call, timeout, kind: 'tested' };
+    if (onRejected !== undefined) {
+      const isPlain = typeof onRejected === 'function' && !(Symbol.toStringTag in onRejected);
+      assertOption(isPlain, "'onRejected' to be a synchronous function, and no generator", onRejected);
+      assertOption((where ?? same) !== undefined, "a call with 'onRejected' to have 'where' or 'same'", options);
+    }
+    const tested = { kind: 'tested', ...(onRejected && { reportsRejected: true }) } as const;
+    const wait: Wait = { ...call, timeout, ...(call.size > 0 && tested) };
     testsOf.set(wait, { where: where && this.#pure(where), same: same && this.#pure(same) });
-    return this.#wait(wait, false);
+    this.#runner.create(wait);
+    return waitFor(this.#runner, wait, false, onRejected);
   }
 
   #pure<Inputs extends unknown[]>(test: (...inputs: Inputs) => unknown): (...inputs: Inputs) => unknown {
@@ -252,13 +267,19 @@ function timeoutOf(options: MemberCallOptions | undefined): number {
   return timeout;
 }
 
-function replyIn(runner: Runner, received: unknown): HandlerReply<unknown[]> {
+function replyIn(runner: Runner, received: unknown): RoundResult<unknown[]> {
   if (received === undefined) throw runner.invalid(REUSED_BRANCH);
-  return received as HandlerReply<unknown[]>;
+  return received as RoundResult<unknown[]>;
 }
 
-function* waitFor(runner: Runner, wait: Wait, isSingle: boolean): Waiting<unknown> {
+function* waitFor(
+  runner: Runner,
+  wait: Wait,
+  isSingle: boolean,
+  onRejected?: QuorumCallOptions<unknown>['onRejected'],
+): Waiting<unknown> {
   const reply = replyIn(runner, yield wait);
+  if (reply.rejected !== undefined) for (const [member, result] of reply.rejected) onRejected?.(copy(result), member);
   if ('error' in reply) throw errorOf(reply.error);
   return copy(isSingle ? reply.value[0] : reply.value);
 }

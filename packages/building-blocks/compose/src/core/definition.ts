@@ -31,6 +31,11 @@ export interface QuorumCallOptions<Result> extends MemberCallOptions {
   readonly where?: (result: Result, member: NodeId) => boolean;
   /** The results of the quorum must have equal values of this function, such as their view number. */
   readonly same?: (result: Result, member: NodeId) => unknown;
+  /**
+   * Receives each result that `where` or `same` did not count, just before the call returns, fails or times out. It runs
+   * as part of the generator, so it may change the generator's variables.
+   */
+  readonly onRejected?: (result: Result, member: NodeId) => void;
 }
 
 /** Calls the handlers of one member. */
@@ -172,7 +177,9 @@ export interface ProtocolTimer<Handlers, Uses = None, Context = ProtocolContext<
 type InputOf<Name, Handlers, Uses> = Name extends keyof Handlers
   ? PayloadOf<Handlers[Name]>
   : Name extends keyof Uses
-    ? ShapeOf<Uses[Name]>['Indication']
+    ? Uses[Name] extends { step(state: never, event: never, out: Effects<infer S>): void }
+      ? S['Indication']
+      : never
     : never;
 /** @internal */
 type AnswerOf<Name, Handlers> = Name extends keyof Handlers ? ResultOf<Handlers[Name]> : unknown;
@@ -187,8 +194,24 @@ export interface HandledCall<Result> {
   readonly result: Result;
 }
 
+/** The context of the generators in a `ProtocolDefinition`. It has `indicate` only if the definition has `indicates`. */
+type ContextOf<Handlers, State, Indicates> = [Indicates] extends [undefined]
+  ? GeneratorContext<Handlers, State>
+  : GeneratorContext<Handlers, State> & {
+      /** Notifies the user of this protocol at this member. It needs no `yield*`, and a crash can lose the indication. */
+      readonly indicate: (...values: Indicates extends (...values: infer Values) => unknown ? Values : never) => void;
+    };
+
 /** The argument of `protocol`. Write the fields in this order, so that their types are inferred. */
-export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon extends string = never> {
+export interface ProtocolDefinition<
+  State,
+  Reads,
+  Writes,
+  On,
+  Uses = None,
+  Upon extends string = never,
+  Indicates = never,
+> {
   /** The name in traces and reports. @default 'protocol' */
   readonly name?: string;
   /**
@@ -196,6 +219,11 @@ export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon 
    * context. The names identify their stored data.
    */
   readonly uses?: Uses & Record<string, { readonly definition: { readonly on: unknown } } | { readonly step: unknown }>;
+  /**
+   * Builds an indication (an upcall) from the arguments of `indicate`, and adds that function to the context. A protocol
+   * that uses this one receives the indication in `upon`, and a handle in `subscribe`.
+   */
+  readonly indicates?: Indicates & ((...values: never[]) => unknown);
   /** Returns a new member's state, as plain data. A protocol without `reads` and `writes` can omit it. */
   readonly init: (group: Group) => State;
   /** Handlers that members call, and that do not change the state. */
@@ -211,21 +239,21 @@ export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon 
    */
   readonly upon?: {
     readonly [Name in Upon]: (
-      context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+      context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
       payload: NoInfer<InputOf<Name, Reads & Writes, Uses>>,
       call: NoInfer<Name extends keyof (Reads & Writes) ? HandledCall<AnswerOf<Name, Reads & Writes>> : undefined>,
     ) => NoInfer<MaybeWaiting<AnswerOf<Name, Reads & Writes>>>;
   };
   /** Runs at each start of a member, including the first. Other generators begin when it first waits. */
   readonly start?: (
-    context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+    context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
   ) => MaybeWaiting<unknown>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
   readonly on: On &
     Record<
       string,
       (
-        context: GeneratorContext<Reads & Writes, NoInfer<State>> & PartCalls<NoInfer<Uses>>,
+        context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
         // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
         payload: any,
       ) => Waiting<unknown>
@@ -233,7 +261,7 @@ export interface ProtocolDefinition<State, Reads, Writes, On, Uses = None, Upon 
   /** Periodic work, by name. */
   readonly timers?: Record<
     string,
-    ProtocolTimer<Reads & Writes, NoInfer<Uses>, GeneratorContext<Reads & Writes, NoInfer<State>>>
+    ProtocolTimer<Reads & Writes, NoInfer<Uses>, ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>>>
   >;
   /**
    * Returns the state of a member that has lost its store, from the states of all others. It must keep every promise

@@ -7,7 +7,7 @@ export const COMPOSE_ERRORS = {
   TROUPE_PROTOCOL_TIMEOUT:
     'Too few members answered a call or a request in time. It may have taken effect. Check that the members are up, or raise `timeout`.',
   TROUPE_PROTOCOL_NO_QUORUM:
-    'Too many replies to a call failed its `where`, or differed in `same`. The call may have taken effect. Catch the error in the generator, and start another round.',
+    'Too many replies to a call failed its `where`, or differed in `same`. The call may have taken effect. Catch the error in the generator, and start another round. The option `onRejected` of the call receives those replies.',
   TROUPE_PROTOCOL_NONDETERMINISTIC:
     'A generator of a protocol acted differently when it was replayed with the same answers. Use only its arguments, and take time and randomness from its context.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

@@ -18,7 +18,8 @@ import { copyData } from './table/values.ts';
 const ACTIONS_MAX = 10_000;
 const ENDLESS = `made more than ${ACTIONS_MAX} calls. Use a timer for endless work`;
 const IMPURE = 'used its context within until, where or same. Take the value before the wait, or pass { timeout }';
-const SKIPPED_TESTS = ' A replay skips the functions of where, same and until, so they must not change a variable.';
+const SKIPPED_TESTS =
+  ' A replay skips the functions of where, same and until, so they must not change a variable. Note rejected results in onRejected.';
 
 const executions = new WeakMap<Map<number, Task>, Map<Task, Execution>>();
 
@@ -231,7 +232,7 @@ const promisesNoEffect = (reply: HandlerReply | null): boolean =>
   reply !== null && 'error' in reply && (reply.error.kind === 'invalid' || reply.error.kind === 'overloaded');
 
 function mayHaveWritten({ writes, upon = {}, parts }: Program, { input, reply }: Action): boolean {
-  if (!('handler' in input)) return input[0] === 'tell' || input[0] === 'send';
+  if (!('handler' in input)) return input[0] === 'tell' || input[0] === 'send' || input[0] === 'indicate';
   const { handler, part, kind } = input;
   if (part === undefined) return kind !== 'until' && (has(writes, handler) || has(upon, handler));
   const { definition } = parts[part] as Part;

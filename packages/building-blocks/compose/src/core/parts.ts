@@ -122,6 +122,14 @@ class NamedPort extends PartPort {
     this.step.answers.push({ to: self, message: { kind: 'answers', incarnation, answers } });
   }
 
+  /** Starts the generator in `upon` that has the part's name. */
+  override indicate(value: unknown): void {
+    const { program, answers } = this.step;
+    if (!has(program.upon ?? {}, this.name)) return;
+    const indication = pack(value, 'indication');
+    answers.push({ to: null, causes: [{ kind: 'indication', part: this.name, indication }] });
+  }
+
   /** Two parts can report the same topic, and one must not clear the problem of the other. */
   override ignore(reason: string): void {
     const problem = problemIn(reason);
@@ -143,20 +151,13 @@ class NamedPort extends PartPort {
   }
 }
 
-/** The port of a core that has no handlers. Its indications start the generator in `upon` that has its name. */
+/** The port of a core that has no handlers. */
 class CorePort extends NamedPort {
   override reply(id: RequestId | null, reply: HandlerReply): void {
     if (typeof id === 'object') return super.reply(id, reply);
     const { rounds, firstRequestId = 0 } = this.step.state;
     if (typeof id === 'number' && rounds.get(id - firstRequestId)?.wait.part === this.name)
       super.reply(id - firstRequestId, { value: reply });
-  }
-
-  override indicate(value: unknown): void {
-    const { program, answers } = this.step;
-    if (!has(program.upon ?? {}, this.name)) return;
-    const indication = pack(value, 'indication');
-    answers.push({ to: null, causes: [{ kind: 'indication', part: this.name, indication }] });
   }
 
   override request(): void {

@@ -27,16 +27,18 @@ import {
   mustBe,
   mustHaveFormat,
   type None,
+  type ResultOf,
   SAVE,
 } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
 import { ABANDON, checkParts, routeToPart, stepPart } from './parts.ts';
-import type { Call, Calls, Held, Member, MemberState, Program, Protocol, Step, Stored } from './state.ts';
+import type { Call, Calls, Held, Member, MemberState, Part, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
 
 const FIELDS = {
   name: 'string',
   uses: 'object',
+  indicates: 'function',
   init: 'function',
   reads: 'object',
   writes: 'object',
@@ -90,12 +92,13 @@ export function protocol<
   Writes = None,
   Uses = None,
   Upon extends string = never,
+  Indicates = never,
 >(
-  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>>,
-): Core<Protocol<State, Testable<On>, PartOptions<Uses>>> &
-  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon>, Tables<Uses, Reads, Writes, On>> {
+  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates>>,
+): Core<Protocol<State, Testable<On>, PartOptions<Uses>, ResultOf<Indicates>>> &
+  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates>, Tables<Uses, Reads, Writes, On>> {
   const isStateless = isObject(given) && (given.init ?? given.reads ?? given.writes) === undefined;
-  const definition = (isStateless ? { ...given, init: noState } : given) as ProtocolDefinition<
+  const definition = (isStateless ? { ...given, init: noState } : given) as unknown as ProtocolDefinition<
     State,
     Reads,
     Writes,
@@ -118,7 +121,9 @@ export function protocol<
   const code = checksumOf(`${Object.entries(writes)}`);
   const handlers = { ...reads, ...writes };
   const [hosts, stopping] = [new WeakMap(), new WeakSet()];
-  const program = { parts, writes, code, handlers, upon, start, on, timers, hosts, stopping } as unknown as Program;
+  const generators = { upon, start, on, timers };
+  const { indicates } = definition;
+  const program = { parts, writes, code, handlers, ...generators, indicates, hosts, stopping } as unknown as Program;
   checkReactions(program);
   const core: OwnCore = {
     name,
@@ -148,13 +153,20 @@ export function protocol<
   }) as never;
 }
 
-function checkReactions({ upon = {}, start, handlers, parts }: Program): void {
+const mayIndicate = ({ definition }: Part): boolean => definition === undefined || definition.indicates !== undefined;
+
+function checkReactions({ upon = {}, start, indicates, handlers, parts }: Program): void {
   checkHandlers([upon], true);
   if (start !== undefined) checkHandlers([{ start }], true);
   for (const name of Object.keys(upon)) {
-    const isCore = has(parts, name) && parts[name]?.definition === undefined;
-    mustBe(has(handlers, name) !== isCore, "each name in 'upon' to be either a handler or a core in 'uses'", name);
+    const isPart = has(parts, name) && mayIndicate(parts[name] as Part);
+    const expected =
+      "each name in 'upon' to be either a handler, or a part in 'uses' that is a core or has 'indicates'";
+    mustBe(has(handlers, name) !== isPart, expected, name);
   }
+  if (indicates === undefined) return;
+  checkHandlers([{ indicates }], false);
+  mustBe(!has(parts, 'indicate'), "each name in 'uses' to differ from the fields of the context", 'indicate');
 }
 
 function groupOf({ self, nodes }: Group): Group {

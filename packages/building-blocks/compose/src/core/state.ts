@@ -88,7 +88,14 @@ export interface Wait {
   readonly part?: string;
   /** Absent for a sleep and an ordinary call. A `tested` call has `where` or `same`. */
   readonly kind?: 'until' | 'tested' | 'send' | 'branches';
+  /** Whether the result of the round has `rejected`, for `onRejected`. */
+  readonly reportsRejected?: boolean;
 }
+
+/** @internal The result of a round. */
+export type RoundResult<Value = unknown> = HandlerReply<Value> & {
+  readonly rejected?: readonly (readonly [member: NodeId, result: unknown])[];
+};
 
 /** @internal */
 export interface WaitTests {
@@ -192,7 +199,7 @@ export interface MemberState<State = unknown> extends Stored<State> {
 }
 
 /** @internal */
-export type Member<State = unknown, Request = HandlerRequest, PartOptions = unknown> = Shape<{
+export type Member<State = unknown, Request = HandlerRequest, PartOptions = unknown, Indication = unknown> = Shape<{
   Options: ProtocolOptions & PartOptions;
   State: MemberState<State>;
   Durable: Stored<State>;
@@ -204,10 +211,16 @@ export type Member<State = unknown, Request = HandlerRequest, PartOptions = unkn
   Token: 'log';
   Request: Request;
   Reply: HandlerReply;
+  Indication: Indication;
 }>;
 
 /** The shape of the core that `protocol` returns. A member's state is `state.data`. */
-export type Protocol<State, On, PartOptions = unknown> = Member<State, RequestsOf<On>, PartOptions>;
+export type Protocol<State, On, PartOptions = unknown, Indication = never> = Member<
+  State,
+  RequestsOf<On>,
+  PartOptions,
+  Indication
+>;
 
 /** A core in `uses`. Those from `protocol` and `replicated` have a definition, and only the former has `writes`. */
 export interface Part extends Core<AnyShape> {
@@ -216,6 +229,7 @@ export interface Part extends Core<AnyShape> {
     readonly on: AnyTable;
     readonly reads: AnyTable;
     readonly writes?: AnyTable;
+    readonly indicates?: Program['indicates'];
   };
 }
 
@@ -237,6 +251,7 @@ export interface Program {
   readonly on: AnyTable;
   readonly timers: Readonly<Record<string, { readonly every: Ticks; readonly run: AnyTable[string] }>>;
   readonly start: AnyTable[string] | undefined;
+  readonly indicates: ((...values: unknown[]) => unknown) | undefined;
   /** By the name of a handler or of a part. */
   readonly upon: AnyTable | undefined;
   /** A service registers each member's host here, because a member's state must be plain data. */

@@ -2,7 +2,7 @@
 import { fingerprint, type NodeId } from '@troupe/protocol';
 import { mustBe } from './handlers.ts';
 import { copy, failed, type HandlerReply } from './outcome.ts';
-import type { Round, WaitTests } from './state.ts';
+import type { Round, RoundResult, WaitTests } from './state.ts';
 
 /** Adds a reply to the round. Returns the round's result, or undefined while it needs more replies. */
 export function countTested(
@@ -23,7 +23,7 @@ export function countTested(
   }
   replies.set(from, reply);
   if ('error' in reply) round.failures++;
-  const largest = groups.values().reduce((most, group) => (group.length > most.length ? group : most), []);
+  const largest = largestGroup(round);
   if (largest.length === wait.size) {
     const members = wait.members.filter((member) => largest.includes(member));
     return { value: members.map((member) => (replies.get(member) as { readonly value: unknown }).value) };
@@ -35,6 +35,20 @@ export function countTested(
   const message = `'${handler}' cannot get ${size} replies that pass its test, and may have taken effect. The replies of these members do not count: ${members.join(', ')}.`;
   return { error: { code: 'TROUPE_PROTOCOL_NO_QUORUM', kind: 'outcome-unknown', message, data: { handler, members } } };
 }
+
+/** Adds the results that do not count to the result of a round that has ended. */
+export function withRejected(round: Round, result: HandlerReply): RoundResult {
+  const counted = largestGroup(round);
+  const rejected: [NodeId, unknown][] = [];
+  for (const member of round.wait.members) {
+    const reply = round.replies.get(member);
+    if (reply !== undefined && 'value' in reply && !counted.includes(member)) rejected.push([member, reply.value]);
+  }
+  return { ...result, rejected };
+}
+
+const largestGroup = ({ groups }: Round): NodeId[] =>
+  groups?.values().reduce((most, group) => (group.length > most.length ? group : most), []) ?? [];
 
 /** Returns undefined for a reply that does not count. */
 function groupOf(value: unknown, from: NodeId, { where, same }: WaitTests): string | undefined {
