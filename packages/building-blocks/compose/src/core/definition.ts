@@ -194,7 +194,7 @@ export interface HandledCall<Result> {
   readonly result: Result;
 }
 
-/** The context of the generators in a `ProtocolDefinition`. It has `indicate` only if the definition has `indicates`. */
+/** @internal The context of the generators in a definition. It has `indicate` only if the definition has `indicates`. */
 type ContextOf<Handlers, State, Indicates> = [Indicates] extends [undefined]
   ? GeneratorContext<Handlers, State>
   : GeneratorContext<Handlers, State> & {
