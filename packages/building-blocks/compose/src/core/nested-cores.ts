@@ -6,6 +6,7 @@ import type { Program } from './state.ts';
 import type { HostedTable } from './table/table-layer.ts';
 
 type State = AnyShape['State'];
+type Durable = AnyShape['Durable'];
 
 /** It has either a table or a program. */
 export interface NestedCore {
@@ -15,6 +16,8 @@ export interface NestedCore {
   readonly path: readonly string[];
   /** Returns the state of its member or table layer, from that of the outermost core. */
   readonly stateIn: (root: State) => State;
+  /** Returns its durable state, if it has any, from that of the outermost core. */
+  readonly durableIn: (root: Durable) => Durable;
 }
 
 /** The outermost comes first. */
@@ -22,15 +25,27 @@ export function nestedCores(
   core: object,
   path: string[] = [],
   stateIn: NestedCore['stateIn'] = (root) => root,
+  durableIn: NestedCore['durableIn'] = (root) => root,
 ): NestedCore[] {
   const inner = (core as { readonly withoutSnapshots?: object } | undefined)?.withoutSnapshots;
-  if (inner !== undefined) return nestedCores(inner, path, (root) => stateIn(root).core);
+  if (inner !== undefined)
+    return nestedCores(
+      inner,
+      path,
+      (root) => stateIn(root).core,
+      (root) => durableIn(root)?.core,
+    );
   const table = findTable(core);
-  if (table !== undefined) return [{ table, path, stateIn: (root) => stateIn(root).layers[0] }];
+  if (table !== undefined) return [{ table, path, stateIn: (root) => stateIn(root).layers[0], durableIn }];
   const program = findProgram(core);
   if (program === undefined) return [];
   const parts = Object.entries(program.parts).flatMap(([name, part]) =>
-    nestedCores(part, [...path, name], (root) => stateIn(root).parts[name]),
+    nestedCores(
+      part,
+      [...path, name],
+      (root) => stateIn(root).parts[name],
+      (root) => durableIn(root)?.parts?.[name],
+    ),
   );
-  return [{ program, path, stateIn }, ...parts];
+  return [{ program, path, stateIn, durableIn }, ...parts];
 }

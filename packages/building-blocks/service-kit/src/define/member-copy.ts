@@ -44,11 +44,14 @@ class LogCopy {
   readonly #store: LogStore;
   readonly #first: number;
   readonly #count: number;
+  /** The entries that follow those of the store. */
+  readonly #attached: readonly Uint8Array[];
   /** The entries in memory, from the position `#from` in the copy. */
   #entries: Uint8Array[] = [];
   #from = 0;
 
-  constructor(id: string, store: LogStore) {
+  constructor(id: string, store: LogStore, attached: readonly Uint8Array[]) {
+    this.#attached = attached;
     this.id = id;
     this.#store = store;
     this.#first = store.firstIndex;
@@ -58,7 +61,7 @@ class LogCopy {
 
   /** Returns null after the last entry. @throws TROUPE_STORAGE_… if the volume has been closed */
   entry(position: number): Uint8Array | null | undefined {
-    if (position >= this.#count) return null;
+    if (position >= this.#count) return this.#attached[position - this.#count] ?? null;
     if (position >= this.#from + this.#entries.length) this.#read(position, PAGE_BYTES);
     return this.#entries[position - this.#from];
   }
@@ -92,6 +95,8 @@ export class Copier {
   store: LogStore | undefined;
   /** Starts to reopen the volume. It is set from a failed write until the next write, which would reopen it too. */
   reopen: (() => void) | undefined;
+  /** Returns the entries to append to a copy. */
+  attached: (() => readonly Uint8Array[]) | undefined;
   #pause: PromiseWithResolvers<void> | undefined;
   #copy: LogCopy | undefined;
 
@@ -141,7 +146,7 @@ export class Copier {
     const { store } = this;
     this.reopen?.();
     if (store === undefined) return reply('reopening');
-    this.#copy = new LogCopy(id, store);
+    this.#copy = new LogCopy(id, store, this.attached?.() ?? []);
     this.#pause ??= Promise.withResolvers();
     return reply('done');
   }

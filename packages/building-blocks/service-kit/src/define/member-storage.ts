@@ -1,7 +1,7 @@
 /** A member's records on disk: one volume with one `RecordLog`, and the identity of the service that owns it. */
 import { type CoreStorage, optionInvalid } from '@troupe/actors';
 import type { Core, NodeId } from '@troupe/protocol';
-import type { Volume } from '@troupe/storage';
+import type { LogStore, Volume } from '@troupe/storage';
 import type { BackupPage } from '../backup/backup-format.ts';
 import type { OpenBackup } from '../backup/restore.ts';
 import { serviceError } from '../errors.ts';
@@ -20,6 +20,16 @@ export interface Identity {
   readonly service: string;
   readonly version: string;
   readonly members: readonly NodeId[];
+}
+
+/** @internal What a service's checks keep in a member's store, beside the core's log. */
+export interface StoreChecks {
+  /** May change the loaded durable state before the core gets it. The store keeps the original. */
+  settle(durable: unknown, store: LogStore, replaysLog: boolean): Generator<void, void, void>;
+  /** Returns the values that must accompany a copy of the log. */
+  attachmentsOf(store: LogStore): Uint8Array[];
+  /** Writes such a value to a store that is being restored or rebuilt. It may come from any of several members. */
+  adopt(store: LogStore, attachment: Uint8Array): void;
 }
 
 const FORMAT = 1;
@@ -44,13 +54,26 @@ export function writeIdentity(volume: Volume, identity: Identity): void {
 }
 
 /** Copies a member's log from a backup into its new store. Its core then starts as after a restart. */
-export async function restoreLog(volume: Volume, backup: OpenBackup, member: NodeId): Promise<void> {
+export async function restoreLog(
+  volume: Volume,
+  backup: OpenBackup,
+  member: NodeId,
+  checks?: StoreChecks,
+): Promise<void> {
   const store = volume.open(LOG);
   for await (const entry of backup.pages(member)) {
     store.write({ append: { from: store.lastIndex + 1, entries: [entry] } });
     await volume.sync();
   }
+  if (checks !== undefined) adoptingLog({} as Core<Member>, store, checks).load();
   store.write({ values: { started: Uint8Array.of(1) } });
+}
+
+/** Returns a log whose loads pass on its attachments. */
+function adoptingLog(core: Core<Member>, store: LogStore, checks: StoreChecks | undefined): RecordLog<Member> {
+  const log = new RecordLog(core, store, { foreign, values });
+  log.onAttachment = (attachment) => checks?.adopt(store, attachment);
+  return log;
 }
 
 /** Replaces the durable state in a restored log with the result of `raise`. @throws TROUPE_OPTION_INVALID */
@@ -67,9 +90,10 @@ export async function rebuildLog(
   core: Core<Member>,
   pages: AsyncIterable<BackupPage>,
   rebuild: (others: unknown[]) => unknown,
+  checks?: StoreChecks,
 ): Promise<unknown> {
   const store = volume.open(LOG);
-  const log = new RecordLog(core, store, { foreign, values });
+  const log = adoptingLog(core, store, checks);
   const others: unknown[] = [];
   let current: string | undefined;
   for await (const [member, entry] of pages) {
@@ -90,6 +114,7 @@ export function memberStorage(
   identity: Identity,
   onDisk: Volumes,
   host: StorageHost,
+  checks?: StoreChecks,
 ): CoreStorage<Member> {
   const copier = new Copier();
   copiers.set(location, copier);
@@ -102,11 +127,13 @@ export function memberStorage(
     copier.store = opened = store;
     const log = new RecordLog(core, store, { foreign, values });
     log.beforeCompaction = () => copier.beforeCompaction(store);
+    copier.attached = checks && (() => checks.attachmentsOf(store).flatMap((each) => log.attachmentEntries(each)));
     return {
       store,
       async load() {
         if (store.get('started') !== undefined) {
           const durable = await stepByStep(host, log.loadIncrementally());
+          if (checks !== undefined) await stepByStep(host, checks.settle(durable, store, location.replaysLog === true));
           return durable === undefined ? NO_RECORDS : durable;
         }
         store.write({ values: { started: Uint8Array.of(1) } });

@@ -8,7 +8,7 @@ import { BackupRun } from '../backup/backup-run.ts';
 import { serviceError } from '../errors.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { membersBehind } from '../monitoring/group-health.ts';
-import { rebuildLog } from './member-storage.ts';
+import { rebuildLog, type StoreChecks } from './member-storage.ts';
 import type { Members } from './members.ts';
 import { pagesOf } from './service-backup.ts';
 
@@ -23,6 +23,7 @@ export async function rebuildMember(
   options: { readonly self: NodeId; readonly nodes: readonly NodeId[] },
   volume: Volume,
   includesOwnLog = false,
+  checks?: StoreChecks,
 ): Promise<void> {
   const { self, nodes } = options;
   const others = nodes.filter((id) => includesOwnLog || id !== self);
@@ -30,7 +31,7 @@ export async function rebuildMember(
   // That record is in the write in flight, or in the next one.
   for (let round = 0; round < 2; round++) await finishWrites(lifetime, members, self, others);
   const pages = pagesOf(new BackupRun(lifetime, {}), members, others);
-  const rebuilt = await rebuildLog(volume, core as never, pages, (states) => core.rebuild?.(options, states));
+  const rebuilt = await rebuildLog(volume, core as never, pages, (states) => core.rebuild?.(options, states), checks);
   core.init(options, rebuilt);
 }
 

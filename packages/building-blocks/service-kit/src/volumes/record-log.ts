@@ -16,7 +16,9 @@ export const BLOB_VERSION = 2;
 const ENTRY_BYTES_MAX = threshold('service-kit.record-log.entryBytesMax', 4 << 20, [1_024, 16_384]);
 const SLACK_BYTES = threshold('service-kit.record-log.slackBytes', 4 << 20, [1, 64, 1_024]);
 
-type Item<S extends CoreShape> = { readonly base: S['Durable'] } | { readonly records: readonly S['Record'][] };
+type Item<S extends CoreShape> =
+  | { readonly base: S['Durable'] }
+  | { readonly records: readonly S['Record'][]; readonly attachment?: Uint8Array };
 
 const packr = new Packr({ moreTypes: true, copyBuffers: true });
 
@@ -39,6 +41,8 @@ export class RecordLog<S extends CoreShape> {
   private readonly values: RecordLogOptions['values'];
   /** @internal Called while the entries that a new base replaces can still be read. */
   beforeCompaction: (() => void) | undefined;
+  /** @internal Called by a load for each result of `attachmentEntries` in the log. */
+  onAttachment: ((attachment: Uint8Array) => void) | undefined;
   private baseBytes = 0;
   private groupBytes = 0;
   /** A private copy of the durable state in a user's log. Undefined if it must be read again. */
@@ -78,6 +82,7 @@ export class RecordLog<S extends CoreShape> {
         const item = packr.unpack(bytes) as Item<S>;
         if ('base' in item) this.baseBytes = bytes.length;
         else this.groupBytes += bytes.length;
+        if ('attachment' in item) this.onAttachment?.(item.attachment as Uint8Array);
         durable = 'base' in item ? this.decode(item.base) : this.fold(durable, this.decode(item.records));
       }
     }
@@ -106,6 +111,11 @@ export class RecordLog<S extends CoreShape> {
     this.store.write({ append: { from: this.store.lastIndex + 1, entries: entriesOf(bytes, version) } });
     this.folded = folded;
     this.groupBytes += bytes.length;
+  }
+
+  /** @internal Returns entries that carry other bytes in a copy of the log. They are an empty group to every reader. */
+  attachmentEntries(attachment: Uint8Array): Uint8Array[] {
+    return entriesOf(packr.pack({ records: this.encode([]), attachment }), VERSION);
   }
 
   /** Replaces the whole log with a base, atomically. It is durable after the volume's next sync. */

@@ -84,6 +84,8 @@ interface OrderedState {
   backoff: number;
 }
 
+/** @internal The state machine of the embedded Raft member. */
+export type OrderedMachine = Pick<OrderedState, 'log' | 'sessions'>;
 type MachineSnapshot = Pick<DeliveryLog, 'base' | 'entries' | 'checkpoint'> & Pick<OrderedState, 'sessions'>;
 
 /** @internal */
@@ -362,7 +364,8 @@ function resetLostProgress({ leadership }: Raft['State'], from: NodeId, message:
   if (peer !== undefined && message.hintIndex < peer.matchIndex) peer.matchIndex = 0 as typeof peer.matchIndex;
 }
 
-function execute(state: OrderedState, command: RaftCommand): RaftResult {
+/** @internal */
+export function execute(state: OrderedMachine, command: RaftCommand): RaftResult {
   const { log, sessions } = state;
   switch (command.kind) {
     case 'apply':
@@ -394,7 +397,7 @@ const excludes = (session: Session, { incarnation, nonce }: Omit<Session, 'seque
   session.incarnation > incarnation || (session.incarnation === incarnation && session.nonce !== nonce);
 
 /** Appends the messages of a committed batch, except those that an earlier copy has appended. */
-function commit({ log, sessions }: OrderedState, submission: Submission): void {
+function commit({ log, sessions }: OrderedMachine, submission: Submission): void {
   const { origin, incarnation, nonce, sequence, messages } = submission;
   const session = sessions.get(origin);
   if (session !== undefined && excludes(session, submission)) return;

@@ -1,0 +1,121 @@
+/** The snapshot of a clean stop that has kept the log, for a table on a broadcast. */
+import { StoredOrder } from '@troupe/broadcast/internal';
+import {
+  choose,
+  type Fallback,
+  fallbackIn,
+  noteChoice,
+  type Snapshots,
+  writeFallback,
+} from '@troupe/replication/internal';
+import type { ServiceChecks } from '@troupe/service-kit/internal';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import type { NestedCore } from '../core/nested-cores.ts';
+import { type HostedTable, layerOf, type TableHost, type TableLayer } from '../core/table/table-layer.ts';
+import {
+  restoredTable,
+  type StoredTable,
+  scan,
+  storedForm,
+  type TableState,
+  writesOf,
+} from '../core/table/table-state.ts';
+
+type LayerState = TableLayer['State'];
+type StoreChecks = NonNullable<ServiceChecks['store']>;
+type LogStore = Parameters<StoreChecks['adopt']>[0];
+
+const CALLS_PER_TURN = 64;
+const ignore = (): void => {};
+const IDLE_HOST: Omit<TableHost, 'skips'> = {
+  wall: () => 0,
+  holds: () => false,
+  isSettling: () => false,
+  settle: ignore,
+  onResult: ignore,
+  onSwitched: ignore,
+  onFailed: ignore,
+  onCheckpoint: ignore,
+  onRestored: ignore,
+  onAccepted: ignore,
+};
+
+export const fallbackName = (path: readonly string[]): string => ['fallback', ...path].join('/');
+
+export const TABLE_SNAPSHOTS: Snapshots<TableState> = {
+  userState: ({ data }) => data,
+  *snapshot(table) {
+    return plainToBytes(yield* scan(table, storedForm(table)));
+  },
+  restore: (bytes) => restoredTable(plainFromBytes(bytes) as StoredTable),
+};
+
+/** A backup or a rebuilt member that had only the log would run its calls with whatever code it has by then. */
+export function fallbackChecks(tables: readonly NestedCore[]): StoreChecks {
+  return {
+    *settle(durable, store, replaysLog) {
+      for (const core of tables) yield* settleStored(core, durable, store, replaysLog);
+    },
+    attachmentsOf: (store) =>
+      tables.flatMap(({ path }) => {
+        const fallback = fallbackIn(store, fallbackName(path));
+        return fallback === undefined ? [] : [plainToBytes([fallbackName(path), fallback])];
+      }),
+    adopt(store, attachment) {
+      const [name, fallback] = plainFromBytes(attachment) as [string, Fallback];
+      if (fallback.position > (fallbackIn(store, name)?.position ?? 0)) writeFallback(store, fallback, name);
+    },
+  };
+}
+
+/**
+ * Chooses between the log and the snapshot while the store is loaded, and changes `root` to start from the latter. Once the
+ * core runs, it would send its log to members that lag. Without a total order, members never send a state, and choose in
+ * their replay.
+ */
+function* settleStored(
+  { table, path, durableIn }: NestedCore,
+  root: unknown,
+  store: LogStore,
+  replaysLog: boolean,
+): Generator<void, void, void> {
+  const name = fallbackName(path);
+  const fallback = fallbackIn(store, name);
+  const layers = durableIn(root);
+  const order = StoredOrder.of(layers?.[1]);
+  if (table === undefined || fallback === undefined || order === undefined) return;
+  const replayed = yield* replayUpTo(fallback.position, table, order);
+  if (replayed === 'covered') return writeFallback(store, null, name);
+  if (replayed === 'incomplete') return;
+  const { state, hasFailed } = replayed;
+  const choice = yield* choose(fallback, TABLE_SNAPSHOTS, hasFailed ? undefined : state, replaysLog);
+  noteChoice(store, fallback, choice, name);
+  if (choice.kind !== 'snapshot') return;
+  const checkpoint = { ...(plainFromBytes(fallback.data) as StoredTable), replies: state.replies };
+  layers[1] = order.withCheckpoint(state.index ?? 0, checkpoint);
+}
+
+/** Runs the stored calls on a state of their own. `covered` means that the stored checkpoint includes the position. */
+function* replayUpTo(
+  position: number,
+  table: HostedTable,
+  order: StoredOrder,
+): Generator<void, { readonly state: LayerState; readonly hasFailed: boolean } | 'covered' | 'incomplete', void> {
+  const layer = layerOf('replay', table);
+  const state = layer.init({ self: '' as never }, undefined);
+  let hasFailed = false;
+  state.isEdited = true;
+  table.hosts.set(state, { ...IDLE_HOST, skips: () => (hasFailed = true) });
+  const step = (event: object): void => void layer.step(state, event as never, { setTimer: ignore } as never);
+  try {
+    for (const indication of order.indications()) {
+      if (indication.kind === 'restore' && writesOf(indication.state as StoredTable) >= position) return 'covered';
+      for (step({ kind: 'indication', indication }); state.tasks?.length; step({ kind: 'timeout' })) yield;
+      if (writesOf(state) === position) return { state, hasFailed };
+      if ((state.index ?? 0) % CALLS_PER_TURN === 0) yield;
+    }
+  } catch {
+    // The member's own replay meets the same error, and reports it.
+  }
+  return 'incomplete';
+}
