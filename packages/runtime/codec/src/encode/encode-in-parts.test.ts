@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -123,4 +124,11 @@ test('an open-ended extension that is not a valid collection is malformed', () =
     const decode = (): unknown => new Decoder().decode(frame, 0, frame.length);
     expect(() => decode()).toThrow(expect.objectContaining({ code: 'TROUPE_FRAME_MALFORMED' }));
   }
+});
+
+test('a state with more shapes than the trie holds has the same bytes as in release 0.6.0', () => {
+  const unique = Array.from({ length: 9_000 }, (_, index) => ({ [`key ${index}`]: index }));
+  const state = [new Set([{ twice: 1 }]), ...unique, new Set([{ twice: 2 }])];
+  const frame = joined(new Encoder({ inspector }).encodeInParts(state, 1 << 16));
+  expect(hash('sha256', frame).slice(0, 16)).toBe('75aa74d267854d3a');
 });

@@ -6,7 +6,7 @@
 
 import type { HiddenClasses } from './hidden-classes.ts';
 import type { ValueInspector } from './inspector.ts';
-import { newView, type ViewConstructor } from './kinds.ts';
+import { Kind, newView, type ViewConstructor } from './kinds.ts';
 import { sameKeys } from './shape-trie.ts';
 
 /** The number of values checked by listing before a model is built or rebuilt. Light use never loads hidden classes. */
@@ -122,6 +122,44 @@ export class ArrayModels {
       if (classes.areSame(value, ARRAYS[index] as object)) return true;
     return false;
   }
+}
+
+const EMPTY = {};
+const DATE = new Date(0);
+const MAP = new Map<never, never>();
+const SET = new Set<never>();
+const BUFFER = new ArrayBuffer(0);
+
+/** The models for empty objects, Dates, Maps, Sets and ArrayBuffers. */
+export class BuiltinModels {
+  declare private readonly inspector: ValueInspector;
+  private classes: HiddenClasses | undefined = undefined;
+  private listings = 0;
+
+  constructor(inspector: ValueInspector) {
+    this.inspector = inspector;
+  }
+
+  /** Returns true if a non-proxy object is known to be of this kind, without added properties. False is inconclusive. */
+  isBare(value: object, kind: Kind): boolean {
+    const { classes } = this;
+    if (classes === undefined) {
+      if (this.listings < LISTINGS_PER_MODEL && ++this.listings === LISTINGS_PER_MODEL)
+        this.classes = this.inspector.hiddenClasses?.();
+      return false;
+    }
+    if (!classes.areSame(value, modelOf(kind))) return false;
+    // A hidden class does not cover index keys.
+    for (const _key in value) return false;
+    return true;
+  }
+}
+
+function modelOf(kind: Kind): object {
+  if (kind === Kind.Date) return DATE;
+  if (kind === Kind.Plain) return EMPTY;
+  if (kind === Kind.Map) return MAP;
+  return kind === Kind.Set ? SET : BUFFER;
 }
 
 /** Without a model, checking a view reads its bytes. This many of them count as one listing. */

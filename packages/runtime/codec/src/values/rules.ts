@@ -13,7 +13,7 @@ import { localPrototypeOf } from '@troupe/protocol/internal';
 import type { ReferenceHook, ValueInspector } from './inspector.ts';
 import { OpenInstances } from './instances.ts';
 import { isSharedMemory, Kind, NodeBuffer, newView, rareKind, VIEW_CLASSES, type ViewConstructor } from './kinds.ts';
-import { ArrayModels, ViewModels } from './models.ts';
+import { ArrayModels, BuiltinModels, ViewModels } from './models.ts';
 import { Refusal } from './refusal.ts';
 import { shorten } from './value-path.ts';
 
@@ -49,6 +49,7 @@ export class ValueRules {
   declare readonly inspector: ValueInspector;
   declare readonly references: ReferenceHook | undefined;
   declare readonly arrays: ArrayModels;
+  declare readonly builtins: BuiltinModels;
   declare private readonly views: ViewModels;
   readonly instances: OpenInstances = new OpenInstances();
   /** Whether the receiver is in this process, and can be given shared memory. */
@@ -58,6 +59,7 @@ export class ValueRules {
     this.inspector = inspector;
     this.references = references;
     this.arrays = new ArrayModels(inspector);
+    this.builtins = new BuiltinModels(inspector);
     this.views = new ViewModels(inspector);
   }
 
@@ -99,7 +101,7 @@ export class ValueRules {
     const symbols = getOwnPropertySymbols(value);
     if (symbols.length !== 0) checkSymbols(value, symbols);
     const names = keysOf(value);
-    if (names.length === 0) checkEmpty(value);
+    if (names.length === 0 && !this.builtins.isBare(value, Kind.Plain)) checkEmpty(value);
     return names;
   }
 
@@ -128,6 +130,11 @@ export class ValueRules {
   /** Checks that a built-in other than an array has no added enumerable properties. @throws Refusal */
   bare(value: object, what: string, expected = 0): void {
     checkAdded(value, ownKeys(value), expected, what);
+  }
+
+  /** Like `bare`, with a fast path for a Date, a Map, a Set or an ArrayBuffer. @throws Refusal */
+  bareOfKind(value: object, kind: Kind, what: string): void {
+    if (!this.builtins.isBare(value, kind)) this.bare(value, what);
   }
 
   /** Validates a view and returns its class, offset and length. @throws Refusal */
@@ -170,7 +177,7 @@ export class ValueRules {
 
   /** Checks a buffer that is to be copied, moved or shared. @throws Refusal */
   arrayBuffer(value: ArrayBufferLike): void {
-    this.bare(value, 'an ArrayBuffer');
+    this.bareOfKind(value, Kind.ArrayBuffer, 'an ArrayBuffer');
     this.checkBuffer(value);
   }
 
