@@ -2,14 +2,15 @@
  * Encodes a user's records with `@troupe/codec`, so that a value is read back equal or is rejected. msgpackr would
  * silently change some values, such as -0, lone surrogates and class instances.
  */
-import * as util from 'node:util';
+
 import { optionInvalid } from '@troupe/actors';
-import { Decoder, Encoder, valueInspector } from '@troupe/codec';
+import { nodeInspector } from '@troupe/actors/internal';
+import { Decoder, Encoder } from '@troupe/codec';
 
 /** The limit for a member's whole durable state, which is encoded as one value. */
 const BYTES_MAX = 2 ** 30;
 
-const encoder = new Encoder({ inspector: valueInspector(util), maxBytes: BYTES_MAX });
+const encoder = new Encoder({ inspector: nodeInspector(), maxBytes: BYTES_MAX });
 const decoder = new Decoder();
 
 /**

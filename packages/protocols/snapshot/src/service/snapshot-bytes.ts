@@ -1,12 +1,11 @@
 /** Serializes snapshots of actor systems and of protocol cores. */
 
-import * as util from 'node:util';
 import { mustBeRecorded, mustBeSnapshot, recordedOf, relocated, type SystemSnapshot, snapshotOf } from '@troupe/actors';
-import { valueInspector } from '@troupe/codec';
+import { nodeInspector } from '@troupe/actors/internal';
 import { type GlobalSnapshot, openSnapshot, sealSnapshot } from '../index.ts';
 import { currentModuleUrl } from './moved-modules.ts';
 
-const inspector = valueInspector(util);
+const inspector = nodeInspector();
 
 /**
  * Serializes a snapshot, with a format version and a checksum.

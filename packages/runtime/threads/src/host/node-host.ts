@@ -15,7 +15,7 @@ import {
   type Transport,
   uniform,
 } from '@troupe/actors';
-import { nodeInspector } from '../runtime/node-inspector.ts';
+import { nodeInspector } from '@troupe/actors/internal';
 import { soon } from '../runtime/soon.ts';
 import { safeLogger } from './log.ts';
 import { memoryGauge } from './memory-gauge.ts';

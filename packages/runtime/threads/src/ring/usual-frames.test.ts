@@ -1,9 +1,9 @@
 /** Round-trip tests for the fast paths of the writer and reader, which only the real codec uses. */
 
+import { nodeInspector } from '@troupe/actors/internal';
 import { Decoder, Encoder } from '@troupe/codec';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { nodeInspector } from '../runtime/node-inspector.ts';
 import { LEAVE, SENT, TAKEN } from './frame.ts';
 import { createRingMemory, TAIL } from './memory.ts';
 import { RingReader } from './reader.ts';

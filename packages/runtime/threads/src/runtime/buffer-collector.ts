@@ -2,7 +2,7 @@
  * Frees received buffers with a minor garbage collection. Buffers lie outside the heap, so they do not fill the young
  * generation. V8 would instead run a full collection for every 30 to 60 MB of them, at a cost that grows with the heap.
  */
-import { setFlags } from './v8-flags.ts';
+import { setV8Flags } from '@troupe/actors/internal';
 
 type Collect = (options?: { readonly type: 'minor' }) => void;
 
@@ -28,15 +28,15 @@ export function countReceived(bytes: number): void {
 
 /** Returns V8's `gc` function, if the process allows that. */
 export function loadCollect(): Collect | undefined {
-  if (setFlags === undefined || process.versions['bun'] !== undefined) return undefined;
+  if (setV8Flags === undefined || process.versions['bun'] !== undefined) return undefined;
   const find = (): Collect | undefined => process.getBuiltinModule('node:vm').runInNewContext('globalThis.gc');
   // The program may have set the flag itself, and then it must stay set.
   const exposed = find();
   if (exposed !== undefined) return exposed;
-  setFlags('--expose-gc');
+  setV8Flags('--expose-gc');
   try {
     return find();
   } finally {
-    setFlags('--no-expose-gc');
+    setV8Flags('--no-expose-gc');
   }
 }

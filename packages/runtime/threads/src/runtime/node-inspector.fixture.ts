@@ -5,8 +5,8 @@ import { Session } from 'node:inspector/promises';
 import { cachedDataVersionTag } from 'node:v8';
 import { runInThisContext } from 'node:vm';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+import { nodeInspector } from '@troupe/actors/internal';
 import { Copier } from '@troupe/codec';
-import { nodeInspector } from './node-inspector.ts';
 
 const copier = new Copier({ inspector: nodeInspector() });
 const message = (n: number) => ({ n, list: [n] });
