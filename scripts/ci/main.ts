@@ -11,18 +11,21 @@ import { printSummary } from './summary.ts';
 
 const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
 
-Installs the workspace and the servers, and runs the steps of CI. With arguments, it reuses an installed workspace.
+Installs the workspace, and runs the steps of CI. With arguments, it reuses an installed workspace. It installs missing
+system packages if CI=true, and otherwise lists them.
 
-  STEP        runs only the steps whose names start with this, such as verify, share or "example: shop"
-  --share N   the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
-  --list      prints the names of the steps, and runs nothing
-  --help      prints this text`;
+  STEP                runs only the steps whose names start with this, such as verify, share or "example: shop"
+  --share N           the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
+  --install-packages  installs the missing servers and tools with apt-get
+  --list              prints the names of the steps, and runs nothing
+  --help              prints this text`;
 
 const { values, positionals } = orUsageError(() =>
   parseArgs({
     allowPositionals: true,
     options: {
       share: { type: 'string' },
+      'install-packages': { type: 'boolean' },
       list: { type: 'boolean' },
       help: { type: 'boolean', short: 'h' },
       // The results of installation, and the seconds that it took.
