@@ -8,12 +8,14 @@ test('shows the rate and the ratio of each row, from the measurements of --headl
   const { subjects } = await loadSubjects();
   const results = plan(parseOptions(['--headline']), subjects).flatMap(({ suite, workload, subject }) =>
     workload.results.map(({ name, unit }) => {
-      const median = subject.kind === 'troupe' ? 90 : 180;
+      const median = subject.kind !== 'troupe' ? 180 : subject.name === 'troupe:async' ? 45 : 90;
       return { suite, workload: name, subject: subject.name, unit, min: median, median, max: median, samples: 3 };
     }),
   );
   const table = readmeTable(results);
   expect(table).toContain('| Small tasks | 90.0 | **0.5×** piscina |');
+  expect(table).toContain('| Actors on one thread | 45.0 to 90.0 | **0.25× to 0.5×** Erlang |');
+  expect(table.match(/^\| Raft.* hashicorp\/raft, .* with added batching \|$/gm)).toHaveLength(3);
   expect(table).toContain('**90%** of the rate without');
   expect(table).toMatch(/Redis † \|.*\n† The peer is a server/s);
 });

@@ -4,29 +4,49 @@ import { footnotes, marked, ratioOf, SOCKETS_MARK } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Result } from './result.ts';
 
-/** Each workload measures a rate. The subject is `troupe` unless the row names another. */
-type Row = readonly [title: string, suite: SuiteName, workload: string, peer: string, subject?: string];
+/** Each workload measures a rate. A row with several workloads or subjects shows their range. */
+interface Row {
+  readonly title: string;
+  readonly suite: SuiteName;
+  /** @default all that Troupe and the peers run */
+  readonly workloads?: readonly string[];
+  readonly peers: readonly string[];
+  /** @default ['troupe'] */
+  readonly subjects?: readonly string[];
+}
+
+const HASHICORP = ['hashicorp', 'hashicorp:packed'];
+const SMALL_MESSAGES = ['counting-small', 'counting-realistic'];
 
 const ROWS: readonly Row[] = [
-  ['Small messages between threads', 'threads', 'counting-small', 'messageport'],
-  ['Actors on one thread', 'local', 'ping-pong', 'erlang'],
-  ['Bank transfers between actors', 'savina', 'bank', 'erlang'],
-  ['Small tasks', 'tasks', 'small-256', 'piscina'],
-  ['Tasks of 10 ms', 'tasks', 'cpu-10ms', 'piscina'],
-  ['Raft, 256 concurrent writes to disk', 'raft', 'put-durable-256', 'hashicorp'],
-  ['Raft, 256 in memory', 'raft', 'put-memory-256', 'hashicorp:packed'],
-  ['Raft, one at a time in memory', 'raft', 'put-memory-1', 'hashicorp'],
-  ['PBFT, 256 in memory', 'pbft', 'mac-256', 'raft'],
-  ['DHT, 64 concurrent writes to disk', 'dht', 'put-durable-64', 'redis'],
-  ['DHT, one read from shared memory', 'dht', 'get-1', 'redis'],
-  ['DHT, one read by message', 'dht', 'get-1', 'redis', 'troupe:messages'],
+  { title: 'One-way messages between threads', suite: 'threads', workloads: SMALL_MESSAGES, peers: ['messageport'] },
+  { title: 'Actors on one thread', suite: 'local', peers: ['erlang'], subjects: ['troupe', 'troupe:async'] },
+  { title: 'Bank transfers between actors', suite: 'savina', workloads: ['bank'], peers: ['erlang'] },
+  { title: 'Small tasks', suite: 'tasks', workloads: ['small-256'], peers: ['piscina'] },
+  { title: 'Tasks of 10 ms', suite: 'tasks', workloads: ['cpu-10ms'], peers: ['piscina'] },
+  { title: 'Raft, 256 concurrent puts to disk', suite: 'raft', workloads: ['put-durable-256'], peers: HASHICORP },
+  { title: 'Raft, 256 puts in memory', suite: 'raft', workloads: ['put-memory-256'], peers: HASHICORP },
+  { title: 'Raft, one put at a time in memory', suite: 'raft', workloads: ['put-memory-1'], peers: HASHICORP },
+  { title: 'PBFT, 256 counter commands in memory', suite: 'pbft', workloads: ['mac-256'], peers: ['raft'] },
+  { title: 'DHT, 64 concurrent writes to disk', suite: 'dht', workloads: ['put-durable-64'], peers: ['redis'] },
+  { title: 'DHT, one read from shared memory', suite: 'dht', workloads: ['get-1'], peers: ['redis'] },
+  {
+    title: 'DHT, one read by message',
+    suite: 'dht',
+    workloads: ['get-1'],
+    peers: ['redis'],
+    subjects: ['troupe:messages'],
+  },
 ];
+
+const REMARKS =
+  "PBFT's row compares both protocols on a counter, whose commands are cheaper than the puts of Raft's rows. On disk, the DHT writes three copies, and Redis one.";
 
 const PEERS: Readonly<Record<string, string>> = {
   messageport: 'MessagePort',
   erlang: 'Erlang',
   hashicorp: 'hashicorp/raft',
-  'hashicorp:packed': 'hashicorp/raft with added batching',
+  'hashicorp:packed': 'the same with added batching',
   raft: "Troupe's Raft",
   redis: `Redis ${SOCKETS_MARK}`,
 };
@@ -42,10 +62,23 @@ export function readmeTable(results: readonly Result[]): string {
     if (found === undefined) throw new Error(`The runs lack ${suite} ${workload} for the subject ${subject}.`);
     return found;
   };
-  const rows = ROWS.map(([title, suite, workload, peer, subject]) => {
-    const ours = find(suite, workload, subject);
-    const ratio = marked(ratioOf(ours, find(suite, workload, peer), title));
-    return `| ${title} | ${compact(ours.median)} | **${ratio}** ${PEERS[peer] ?? peer} |`;
+  const rows = ROWS.map(({ title, suite, workloads, peers, subjects = ['troupe'] }) => {
+    const isCompared = ({ workload }: Result): boolean =>
+      results.some((it) => it.suite === suite && it.workload === workload && it.subject === peers[0]);
+    const ours =
+      workloads?.flatMap((workload) => subjects.map((subject) => find(suite, workload, subject))) ??
+      results.filter((it) => it.suite === suite && subjects.includes(it.subject) && isCompared(it));
+    if (ours.length === 0) throw new Error(`The runs lack the suite ${suite}.`);
+    const speeds = peers.map((peer) => {
+      const ratios = ours.map((each) => ratioOf(each, find(suite, each.workload, peer), title));
+      return `**${rangeOf(ratios, ({ value }) => value, marked)}** ${PEERS[peer] ?? peer}`;
+    });
+    const rates = rangeOf(
+      ours,
+      ({ median }) => median,
+      ({ median }) => compact(median),
+    );
+    return `| ${title} | ${rates} | ${speeds.join(', ')} |`;
   });
   const share = Math.round(find('snapshot', 'under-load-share').median);
   const table = [
@@ -54,5 +87,10 @@ export function readmeTable(results: readonly Result[]): string {
     ...rows,
     `| Messages, with a snapshot every second | ${compact(find('snapshot', 'under-load').median)} | **${share}%** of the rate without |`,
   ].join('\n');
-  return [table, ...footnotes(table)].join('\n\n');
+  return [table, REMARKS, ...footnotes(table)].join('\n\n');
+}
+
+function rangeOf<T>(items: readonly T[], measure: (item: T) => number, show: (item: T) => string): string {
+  const sorted = items.toSorted((a, b) => measure(a) - measure(b));
+  return [...new Set([sorted[0], sorted.at(-1)].map((item) => show(item as T)))].join(' to ');
 }

@@ -35,13 +35,10 @@ function unavailable(): string | undefined {
   return "it needs Debian's golang-go, golang-github-hashicorp-raft-dev and golang-github-hashicorp-raft-boltdb-dev";
 }
 
-/** With one put in flight, there is nothing to pack. */
 function workloads(isPacked: boolean): Record<string, Prepare> {
   return {
-    ...(!isPacked && {
-      'put-durable-1': () => puts('durable', 1, isPacked),
-      'put-memory-1': () => puts('memory', 1, isPacked),
-    }),
+    'put-durable-1': () => puts('durable', 1, isPacked),
+    'put-memory-1': () => puts('memory', 1, isPacked),
     'put-durable-64': () => puts('durable', 64, isPacked),
     'put-durable-256': () => puts('durable', 256, isPacked),
     'put-memory-256': () => puts('memory', 256, isPacked),
