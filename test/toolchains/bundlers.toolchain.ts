@@ -1,8 +1,8 @@
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { expect, inject, test } from 'vitest';
-import { OUTPUT, Project, WITH_RAFT } from './project.fixture.ts';
+import { OUTPUT, Project, tool, WITH_RAFT } from './project.fixture.ts';
 
 const esbuild = (options: object) => `
   import { build } from 'esbuild';
@@ -62,6 +62,23 @@ test.each([
   const project = await bundle(name, script);
   for (const path of Object.keys(WITH_RAFT)) writeFileSync(join(project.folder, path), 'throw new Error();');
   expect(await project.run('node', 'dist/main.js')).toBe(OUTPUT);
+});
+
+/** The library validates the address before any connection, so this error shows that it has been loaded. */
+const ZOOKEEPER = {
+  'src/main.ts': `
+    import { connect } from 'troupe/lock';
+    connect({ backend: 'zookeeper', servers: '127.0.0.1:port' }).catch((error) => console.log(error.message));`,
+};
+
+test('webpack: the bundle has the client of ZooKeeper', async () => {
+  const name = 'zookeeper';
+  const modules = join(inject('installed'), 'node_modules');
+  symlinkSync(tool('node-zookeeper-client'), join(modules, 'node-zookeeper-client'), 'junction');
+  const { folder } = await bundle(name, webpack({ output: { filename: '[name].cjs' } }), ZOOKEEPER);
+  const deployed = new Project(join(inject('outside'), name), {});
+  cpSync(join(folder, 'dist'), deployed.folder, { recursive: true });
+  expect(await deployed.run('node', 'main.cjs')).toContain('host:port addresses');
 });
 
 /** Two processes of a cluster. The second asks an actor on a thread of the first, and both have a tracing module. */

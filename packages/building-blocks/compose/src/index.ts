@@ -1,3 +1,4 @@
+// The declaration of an exported definition names these types, although programs do not write them.
 export type {
   CallContext,
   CoreCalls,
@@ -8,17 +9,29 @@ export type {
   MemberCalls,
   OneWayCalls,
   PartCalls,
+  PartOptions,
   ProtocolContext,
   ProtocolDefinition,
   ProtocolOptions,
   ProtocolTimer,
   QuorumCallOptions,
   QuorumCalls,
+  Tables,
+  Testable,
   Waiting,
 } from './core/definition.ts';
-export type { HandlerRequest, HandlerTable } from './core/handlers.ts';
+export type {
+  ArgumentsOf,
+  Defined,
+  HandlerRequest,
+  HandlerTable,
+  None,
+  PayloadOf,
+  RequestsOf,
+  ResultOf,
+} from './core/handlers.ts';
 export type { HandlerFailure, HandlerReply } from './core/outcome.ts';
 export { protocol } from './core/protocol.ts';
 export { type Replicated, type ReplicatedDefinition, replicated } from './core/replicated.ts';
-export type { Protocol } from './core/state.ts';
+export type { LogRecord, Protocol } from './core/state.ts';
 export type { TableContext } from './core/table/table-context.ts';

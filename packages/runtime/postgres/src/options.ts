@@ -1,5 +1,4 @@
 import { mustBeObject, optionInvalid } from '@troupe/actors';
-import type { Client } from 'pg';
 
 /** The part of a `pg` client that a transaction uses. */
 export interface PostgresClient {
@@ -50,7 +49,7 @@ export function checkConnectionOptions(options: PostgresConnectionOptions): void
 }
 
 /** `pg` ignores a `password` beside a connection string. For a function, this replaces a string without one by its parts. */
-export function withPasswordFunction<O extends object>(Parser: typeof Client, options: O): O {
+export function withPasswordFunction<O extends object>(Parser: new (options: O) => object, options: O): O {
   const { connectionString, password } = options as PostgresConnectionOptions;
   if (!connectionString || typeof password !== 'function') return options;
   const parts = Reflect.get(new Parser(options), 'connectionParameters') as { readonly password: unknown };

@@ -1,5 +1,4 @@
 /** Creates the ZooKeeper clients of a handle, from addresses or as copies of the caller's client. */
-import { createRequire } from 'node:module';
 import { optionInvalid } from '@troupe/actors';
 import { mustBeInteger } from '@troupe/service-kit';
 import { clientMissing, type ExternalSettings, soleClient } from './external.ts';
@@ -17,12 +16,12 @@ export interface ZooKeeperTarget {
   open(): ZooKeeperClient;
 }
 
-/** @throws TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
-export function zooKeeperTarget(settings: ExternalSettings, sessionTimeout: number): ZooKeeperTarget {
+/** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
+export async function zooKeeperTarget(settings: ExternalSettings, sessionTimeout: number): Promise<ZooKeeperTarget> {
   const copied = soleClient<ZooKeeperClient>(settings, 'node-zookeeper-client', 'connectionManager')?.connectionManager;
   let zookeeper: { createClient(servers: string, options: object): ZooKeeperClient };
   try {
-    zookeeper = createRequire(import.meta.url)('node-zookeeper-client');
+    zookeeper = (await import('node-zookeeper-client')).default as never;
   } catch (error) {
     throw clientMissing('node-zookeeper-client', error);
   }

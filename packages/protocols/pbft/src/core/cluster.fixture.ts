@@ -8,7 +8,7 @@ import { isSigned, type Message, type MessageKind, type MessageOf } from './mess
 import type { PbftOptions } from './options.ts';
 import { pbftWith } from './pbft.ts';
 import { RULES, type Rules } from './rules.ts';
-import type { Pbft, PbftIndication, PbftOperation, PbftReply, PbftRequest, PbftStatus } from './shape.ts';
+import type { Pbft, PbftIndication, PbftOperation, PbftReply, PbftStatus, ReplicaRequest } from './shape.ts';
 import type { PbftState } from './state.ts';
 import { counterMachine, decodeNumber, encodeNumber, standInCryptography } from './testing/index.ts';
 
@@ -157,12 +157,12 @@ export class Cluster {
   }
 
   /** Makes a request. The returned array receives the reply when there is one. */
-  ask(position: number, request: PbftRequest): PbftReply[] {
+  ask(position: number, request: ReplicaRequest): PbftReply[] {
     const replies: PbftReply[] = [];
     this.node(position).driver.request(
       this.now,
       (this.#waiters.push((reply) => replies.push(reply)) - 1) as never,
-      request,
+      request as never,
     );
     return replies;
   }

@@ -2,6 +2,7 @@
 import type { AskOptions, CoreProtocol, Ref } from '@troupe/actors';
 import type { Shape } from '@troupe/protocol';
 import type { StoreLocation } from '@troupe/service-kit';
+import type { ReplicaRequest } from '../core/shape.ts';
 import type { Pbft, PbftOptions, PbftRequest } from '../index.ts';
 
 export interface StoreOptions {
@@ -27,6 +28,6 @@ export type ReplicaRef = Ref<CoreProtocol<Replica>>;
 
 /** @internal What a handle needs of a replica: its actor, or a direct link to it. */
 export interface ReplicaEndpoint {
-  readonly ask: { request(request: PbftRequest, options: AskOptions): Promise<unknown> };
+  readonly ask: { request(request: ReplicaRequest, options: AskOptions): Promise<unknown> };
   readonly tell: { request(request: Extract<PbftRequest, { kind: 'request' }>): unknown };
 }

@@ -32,13 +32,19 @@ interface Part {
   root?: number;
 }
 
+/** Settles the caller's promise. The declarations cannot name `PromiseWithResolvers`, which `lib: es2023` lacks. */
+interface Outcome {
+  resolve(snapshot: SystemSnapshot): void;
+  reject(error: unknown): void;
+}
+
 export class Taking {
   readonly id: string;
   private readonly kernel: Kernel;
   private readonly maxBytes: number;
   /** Undefined unless this is a cluster snapshot. */
   private readonly clusterNames: readonly string[] | undefined;
-  private readonly ends: PromiseWithResolvers<SystemSnapshot>;
+  private readonly ends: Outcome;
   private readonly takenAt: number;
   private readonly parts = new Map<number, Part>();
   /** The id of the root actor, as reported by the main node. */
@@ -47,7 +53,7 @@ export class Taking {
   private hasVersions = false;
   private isOver = false;
 
-  constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: PromiseWithResolvers<SystemSnapshot>) {
+  constructor(kernel: Kernel, { id, nodes, bytesMax, isCluster }: Marker, ends: Outcome) {
     this.kernel = kernel;
     this.id = id;
     this.maxBytes = bytesMax;
