@@ -7,6 +7,11 @@ const { getOwnPropertyDescriptor, getPrototypeOf } = Object;
 
 /** The classes that every realm has its own copy of, and that hold data. */
 const DATA_CLASS = /^(?:Object|Map|Set|Date|RegExp|DataView|\w*(?:Array|ArrayBuffer|Error))$/;
+/**
+ * Jest replaces these globals with the classes of the outer realm. The engine still uses this realm's own, for example
+ * for the buffer of a `Float32Array`, so those count as another realm's.
+ */
+const REPLACED_CLASS = /^(?:Uint8Array|\w*ArrayBuffer)$/;
 const NATIVE_FUNCTION = /^function (\w+)\(\) \{\s*\[native code\]\s*\}$/;
 
 const counterparts = new WeakMap<object, object>();
@@ -21,11 +26,11 @@ export function localPrototypeOf(value: object): object | null {
 }
 
 function counterpartOf(prototype: object): object | undefined {
-  if (Object.prototype.isPrototypeOf.call(Object.prototype, prototype)) return undefined;
   const type: unknown = getOwnPropertyDescriptor(prototype, 'constructor')?.value;
   if (typeof type !== 'function') return undefined;
   const name = NATIVE_FUNCTION.exec(Function.prototype.toString.call(type))?.[1];
   if (name === undefined || !DATA_CLASS.test(name) || type.prototype !== prototype) return undefined;
+  if (!REPLACED_CLASS.test(name) && Object.prototype.isPrototypeOf.call(Object.prototype, prototype)) return undefined;
   return (Reflect.get(globalThis, name) as { readonly prototype: object } | undefined)?.prototype;
 }
 

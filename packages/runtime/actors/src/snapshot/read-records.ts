@@ -1,7 +1,7 @@
 /** Decodes the pieces that a `RecordWriter` produced. Records are yielded in the order in which they were completed. */
 
 import { Decoder, type ReferenceHook } from '@troupe/codec';
-import type { Piece, RecordPart } from './record-writer.ts';
+import { isArrayBuffer, type Piece, type RecordPart } from './record-writer.ts';
 
 /** @throws TROUPE_FRAME_MALFORMED, TypeError */
 export function* recordsOf(pieces: Iterable<Piece>, references: ReferenceHook): Iterable<unknown> {
@@ -30,7 +30,7 @@ export function* recordsOf(pieces: Iterable<Piece>, references: ReferenceHook): 
 function isPart(record: unknown): record is RecordPart {
   if (typeof record !== 'object' || record === null || !('part' in record)) return false;
   const { part } = record;
-  if (part === undefined || part instanceof ArrayBuffer) return true;
+  if (part === undefined || isArrayBuffer(part)) return true;
   throw new TypeError('a record part that is not an ArrayBuffer');
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { Encoder, type ReferenceHook, type ValueInspector } from '@troupe/codec';
+import { isBuiltIn } from '@troupe/protocol/internal';
 
 /** The size of a piece. It fits in a ring buffer of the default size, so it need not go through a MessagePort. */
 const PIECE_BYTES = 24 * 1024;
@@ -150,9 +151,13 @@ export const sentPiece = ({ bytes, ends }: Piece): SentPiece => ({
   ends: ends.buffer as ArrayBuffer,
 });
 
+/** Under Jest, the buffer of a `Uint32Array` is no instance of the global `ArrayBuffer`. */
+export const isArrayBuffer = (value: unknown): value is ArrayBuffer =>
+  typeof value === 'object' && value !== null && isBuiltIn(value, ArrayBuffer);
+
 /** Validates a piece from another node. Returns undefined if it is malformed. */
 export function receivedPiece({ bytes, ends }: { readonly bytes: unknown; readonly ends: unknown }): Piece | undefined {
-  if (!(bytes instanceof ArrayBuffer && ends instanceof ArrayBuffer) || ends.byteLength % 4 !== 0) return undefined;
+  if (!isArrayBuffer(bytes) || !isArrayBuffer(ends) || ends.byteLength % 4 !== 0) return undefined;
   const piece = { bytes: new Uint8Array(bytes), ends: new Uint32Array(ends) };
   return isPiece(piece) ? piece : undefined;
 }
