@@ -18,6 +18,8 @@ type FacadeClass = new (ref: ActorRef) => object;
 const own = new Map<string, Interface>();
 /** Interfaces known only from refs that other threads sent, oldest first. */
 const foreign = new Map<string, Interface>();
+/** The foreign interfaces that come from a snapshot, and whose definitions may have changed since. */
+const outdated = new WeakSet<Interface>();
 /** Beyond this limit the oldest entry is evicted. It is recreated if it is needed again. */
 const FOREIGN_MAX = 4_096;
 
@@ -78,6 +80,7 @@ export class Interface {
     const cached = foreign.get(key);
     foreign.delete(key);
     const made = cached?.is(kinds, streams) ? cached : new Interface(key, kinds, streams);
+    outdated.delete(made);
     own.set(key, made);
     return made;
   }
@@ -90,10 +93,18 @@ export class Interface {
     const known = Interface.find(key);
     if (known?.is(kinds, streams)) return known;
     const made = new Interface(key, kinds, streams);
-    if (known !== undefined) return made;
+    if (known !== undefined && !outdated.has(known)) return made;
     if (foreign.size >= FOREIGN_MAX) foreign.delete(foreign.keys().next().value as string);
     foreign.set(key, made);
     return made;
+  }
+
+  /** Like `of`, for the stopped actors in a snapshot. The interface is interned only until another version appears. */
+  static ofStopped(key: string, kinds: readonly string[], streams: readonly number[]): Interface {
+    const isKnown = Interface.find(key) !== undefined;
+    const of = Interface.of(key, kinds, streams);
+    if (!isKnown) outdated.add(of);
+    return of;
   }
 
   /** Looks up an interface by key alone, without comparing kinds. */

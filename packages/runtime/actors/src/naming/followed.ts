@@ -35,6 +35,11 @@ export class Followed implements KernelListener {
     return this.stopped.has(ref);
   }
 
+  /** Records a stop that is known without asking the actor's node. */
+  addStopped(ref: ActorRef): void {
+    this.stopped.add(ref);
+  }
+
   /** Called when the actor's node reports that it has stopped. */
   onRemoteStopped(ref: ActorRef): void {
     if (this.living.delete(ref)) this.stopped.add(ref);

@@ -25,7 +25,7 @@ const ID_RANGE = 2 ** 32;
 /** The number of refs to stopped actors that are kept. */
 const STOPPED_MAX = 1_024;
 
-type SealedRefData = readonly [...RefData, seal?: number];
+type SealedRefData = readonly [...RefData, seal?: number, restoredIdentity?: string];
 
 export class RefTable implements ReferenceHook {
   declare private readonly kernel: Kernel;
@@ -47,6 +47,8 @@ export class RefTable implements ReferenceHook {
   });
   /** For refs of other processes: the proof that the process has issued the ref, which it demands when it gets it back. */
   readonly seals = new WeakMap<ActorRef, number>();
+  /** @internal For refs of other processes that were restored: their identities for consistent hashing. */
+  readonly restoredIdentities = new WeakMap<ActorRef, string>();
   /** All live actors with serial numbers up to this one have been exported. */
   allKnownTo = 0;
   private readonly firstId: number;
@@ -218,7 +220,9 @@ export class RefTable implements ReferenceHook {
     const { key, kinds, streams } = ref.interface;
     const data: RefData = [ref.nodeIndex, ref.id, key, kinds, streams, ref.name ?? null];
     const seal = this.kernel.nodes.isRemote(ref.nodeIndex) ? this.seals.get(ref) : undefined;
-    return seal === undefined ? data : [...data, seal];
+    if (seal === undefined) return data;
+    const identity = this.restoredIdentities.get(ref);
+    return identity === undefined ? [...data, seal] : [...data, seal, identity];
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */
@@ -230,9 +234,10 @@ export class RefTable implements ReferenceHook {
 
   /** @throws TROUPE_FRAME_MALFORMED */
   decodeActor(data: unknown): ActorRef {
-    const [node, id, key, kinds, streams, name, seal] = checkRefData(data, this.kernel.nodes);
+    const [node, id, key, kinds, streams, name, seal, identity] = checkRefData(data, this.kernel.nodes);
     const ref = this.at(node, id, interfaceOf(key, kinds, streams), name ?? undefined);
     if (seal !== undefined) this.seals.set(ref, seal);
+    if (identity !== undefined) this.restoredIdentities.set(ref, identity);
     return ref;
   }
 
@@ -278,7 +283,8 @@ function checkRefData(data: unknown, nodes: Kernel['nodes']): SealedRefData {
     Array.isArray(data) &&
     isCount(data[0]) &&
     (data[0] < nodes.count || nodes.remote?.nameOf(data[0]) !== undefined) &&
-    (data.length === 6 || (data.length === 7 && nodes.isRemote(data[0]) && isCount(data[6]))) &&
+    (data.length === 6 || (nodes.isRemote(data[0]) && isCount(data[6]))) &&
+    (data.length <= 7 || (data.length === 8 && typeof data[7] === 'string')) &&
     isId(data[1]) &&
     typeof data[2] === 'string' &&
     Array.isArray(data[3]) &&

@@ -186,7 +186,8 @@ const inFlight: Check = (value) => {
   if (type === 'control') return control(value);
   return type === 'cancellation' ? cancellation(value) : answer(value);
 };
-const head = { id: text, takenAt: measure };
+const prefixes = fields({ node: text, named: text, unnamed: text, renamed: optional(map(text)) });
+const head = { id: text, takenAt: measure, identityPrefixes: optional(list(prefixes)) };
 const named = { name: text, process: optional(text), lastId: count };
 const piece = is('records', (value) => isPiece((value ?? {}) as { bytes: unknown; ends: unknown }));
 const recorded = fields({

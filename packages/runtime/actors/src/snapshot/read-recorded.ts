@@ -43,6 +43,7 @@ export function readContents(recorded: RecordedSnapshot, offerNow?: (key: string
 class Reader {
   private readonly recorded: RecordedSnapshot;
   private readonly definitions = new Map<string, DefinitionSnapshot>();
+  private readonly usedVersions = new Set<DefinitionSnapshot>();
   private readonly actors: ActorSnapshot[] = [];
   private readonly channels = new Map<string, Channel>();
   private readonly details = new Map<string, ActorDetails>();
@@ -52,7 +53,8 @@ class Reader {
   }
 
   read({ name, definitions, pieces }: RecordedNode, offerNow?: (key: string) => string): void {
-    for (const definition of definitions) this.define(definition);
+    for (const definition of definitions)
+      if (!this.definitions.has(definition.key)) this.definitions.set(definition.key, definition);
     for (const record of recordsOf(pieces, new RecordedAddresses(this.recorded.names, definitions, offerNow))) {
       if ('channel' in (record as object)) this.takeMessage(name, record as FlightRecord);
       else this.takeActor(name, definitions, record as ActorRecord);
@@ -109,11 +111,15 @@ class Reader {
     }
   }
 
-  private define(definition: DefinitionSnapshot): void {
+  /** The version of a recorded actor prevails, because a ref to a stopped actor may have the handlers of earlier code. */
+  private useVersion(definition: DefinitionSnapshot): void {
+    if (this.usedVersions.has(definition)) return;
     const { key, kinds } = definition;
-    const known = this.definitions.get(key);
-    if (known === undefined) this.definitions.set(key, definition);
-    else if (known.kinds.join() !== kinds.join()) throw new TypeError(`two versions of ${key}`);
+    const known = this.definitions.get(key) as DefinitionSnapshot;
+    if (this.usedVersions.has(known) && known.kinds.join() !== kinds.join())
+      throw new TypeError(`two versions of ${key}`);
+    this.usedVersions.add(definition);
+    this.definitions.set(key, definition);
   }
 
   private takeActor(node: string, definitions: readonly DefinitionSnapshot[], record: ActorRecord): void {
@@ -146,6 +152,7 @@ class Reader {
       ...(record.version !== undefined && { version: record.version }),
     };
     checkActor(actor, 'an actor');
+    this.useVersion(definitions[record.definition as number] as DefinitionSnapshot);
     this.actors.push(actor as ActorSnapshot);
     if (record.details !== undefined) this.details.set(keyOf({ node, id: id as number }), record.details);
   }

@@ -30,7 +30,7 @@ export function recordedOf(snapshot: SystemSnapshot, inspector: ValueInspector):
 }
 
 function recordValue(snapshot: SystemSnapshot, names: readonly string[], inspector: ValueInspector): RecordedSnapshot {
-  const { kind, id, takenAt, nodes, definitions, actors, channels } = snapshot;
+  const { kind, id, takenAt, nodes, definitions, actors, channels, identityPrefixes } = snapshot;
   const version = actors.some((actor) => (actor.version ?? 1) > 1) ? WITH_STATE_VERSIONS : snapshot.version;
   const references = new RecordedAddresses(names, definitions);
   const numbers = new Map(definitions.map(({ key }, number) => [key, number]));
@@ -54,7 +54,7 @@ function recordValue(snapshot: SystemSnapshot, names: readonly string[], inspect
     return pieces;
   };
   const parts = nodes.map((node): RecordedNode => ({ ...node, definitions, pieces: record(node.name) }));
-  return { kind, version, id, takenAt, names, root: 0, policy: CHILD_DEFAULTS, nodes: parts };
+  return { kind, version, id, takenAt, names, root: 0, policy: CHILD_DEFAULTS, nodes: parts, identityPrefixes };
 }
 
 /**
@@ -97,8 +97,8 @@ function withMovedOffers(recorded: RecordedSnapshot, offerNow: (key: string) => 
     hasChanged ||= now !== key;
     return now;
   };
-  const { kind, version, id, takenAt, nodes } = snapshotOf(recorded);
-  const snapshot = { kind, version, id, takenAt, nodes, ...readContents(recorded, move) };
+  const { kind, version, id, takenAt, nodes, identityPrefixes } = snapshotOf(recorded);
+  const snapshot = { kind, version, id, takenAt, nodes, identityPrefixes, ...readContents(recorded, move) };
   const moveInFlight = (each: MessageInFlight): MessageInFlight => {
     if (each.type !== 'control' || !['offer', 'withdraw', 'spawn'].includes(each.op)) return each;
     const message = { ...(each.message as { key: string; offer?: string; url?: string }) };

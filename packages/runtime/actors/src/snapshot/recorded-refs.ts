@@ -11,7 +11,7 @@ import { RouterTable } from '../naming/router.ts';
 import type { RefTable } from '../nodes/ref-table.ts';
 import { ID_MAX, isCount, isId, MAIN_NODE } from '../nodes/wire.ts';
 import { type ActorRef, isRef } from '../send/ref.ts';
-import { ActorAddress } from './actor-address.ts';
+import { ActorAddress, keyOf } from './actor-address.ts';
 import { isExternal, type NodeNumbers, qualifiedName } from './node-numbers.ts';
 import {
   isSavedRouter,
@@ -22,13 +22,16 @@ import {
   saveRouter,
   withRoutees,
 } from './saved-routers.ts';
-import type { DefinitionSnapshot } from './system-snapshot.ts';
+import type { DefinitionSnapshot, SystemSnapshot } from './system-snapshot.ts';
 
 /**
  * The number of definitions that fit in the packed form. Refs with higher definition numbers, or with names, are
  * arrays.
  */
 const PLACES = 64;
+
+/** The number of ids, from `ID_MAX` downwards, among which a restore expects those of external actors. */
+const EXTERNAL_IDS = 1 << 24;
 
 /** An external node is given by name. */
 type Numbers = number | readonly [node: number | string, id: number, definition: number, name: string | null];
@@ -170,10 +173,15 @@ export class RecordedAddresses implements ReferenceHook {
 
   private encodeAddress({ node, id, definition, name }: ActorAddress): Numbers {
     const { nodes, numbers, lastIds } = this;
-    const at = nodes.indexOf(node);
+    const at = this.indexOf(node, id);
     if (at >= 0) lastIds[at] = Math.max(lastIds[at] as number, id);
     const address: readonly [number | string, number] = at < 0 ? this.external(node, id) : [at, id];
     return numbersOf(nodes.length, ...address, numbers.get(definition) as number, name);
+  }
+
+  /** Returns the index of an actor's node, or -1 if the actor is external. */
+  protected indexOf(node: string, _id: number): number {
+    return this.nodes.indexOf(node);
   }
 
   /** Whether an address may name this node, which is not in the list. */
@@ -206,6 +214,31 @@ export class RecordedAddresses implements ReferenceHook {
  */
 export class RestoredAddresses extends RecordedAddresses {
   private readonly externalIds = new Map<string, number>();
+  private readonly actors: SystemSnapshot['actors'];
+  private actorKeys: ReadonlySet<string> | undefined = undefined;
+
+  constructor(nodes: readonly string[], { definitions, actors }: SystemSnapshot) {
+    super(nodes, definitions);
+    this.actors = actors;
+  }
+
+  override encode(value: object): Numbers | SavedRouter<Numbers> {
+    if (value instanceof ActorAddress) return super.encode(value);
+    const hasStopped = (value as SavedRouter<ActorAddress>).routees.map((routee) => !this.hasActor(routee));
+    return super.encode({ ...value, hasStopped });
+  }
+
+  /** An actor that an earlier restore made external stays so. Its id must not count as the last that the node assigned. */
+  protected override indexOf(node: string, id: number): number {
+    const index = super.indexOf(node, id);
+    if (index !== MAIN_NODE || id <= ID_MAX - EXTERNAL_IDS) return index;
+    return this.hasActor({ node, id }) ? index : -1;
+  }
+
+  private hasActor(address: Pick<ActorAddress, 'node' | 'id'>): boolean {
+    this.actorKeys ??= new Set(this.actors.map(keyOf));
+    return this.actorKeys.has(keyOf(address));
+  }
 
   protected override allows(): boolean {
     return true;

@@ -3,6 +3,7 @@
  * so a snapshot that is never inspected costs little more than the copying.
  */
 
+import type { IdentityPrefixes } from '../naming/routee-identities.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { NodeOrder } from './actor-details.ts';
 import { type Contents, readContents } from './read-recorded.ts';
@@ -27,6 +28,8 @@ export interface RecordedSnapshot {
   /** The child policy of actors whose records have none. */
   readonly policy: ChildPolicy;
   readonly nodes: readonly RecordedNode[];
+  /** It lacks the nodes that a release before 0.7 recorded. */
+  readonly identityPrefixes?: readonly IdentityPrefixes[] | undefined;
 }
 
 export interface RecordedNode extends NodeSnapshot {
@@ -54,7 +57,7 @@ export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !accessed.has
  * TROUPE_SNAPSHOT_INVALID if the data is malformed.
  */
 export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
-  const { kind, id, takenAt } = recorded;
+  const { kind, id, takenAt, identityPrefixes } = recorded;
   let read: Contents | undefined;
   const contents = (): Contents => {
     accessed.add(snapshot);
@@ -86,6 +89,7 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
     get details() {
       return contents().details;
     },
+    ...(identityPrefixes && { identityPrefixes }),
   };
   origins.set(snapshot, recorded);
   return snapshot;

@@ -17,6 +17,7 @@ import { ASK, type Cell, Flag } from '../cell/cell.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
+import { RouteeIdentities } from '../naming/routee-identities.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
 import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
@@ -383,6 +384,7 @@ export class Recording {
       stamp: this.stamp,
       order: this.order,
       hasVersions: this.hasVersions,
+      prefixes: this.kernel.use(RouteeIdentities).prefixesOf(this.kernel.index),
     });
     this.snapshots.end(this.id);
   }

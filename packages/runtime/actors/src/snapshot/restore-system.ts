@@ -9,9 +9,11 @@
  */
 
 import { isTroupeError } from '@troupe/protocol';
+import { ActorType } from '../definition/actor-type.ts';
 import { Interface } from '../definition/interface.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import { RouteeIdentities } from '../naming/routee-identities.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { type ActorAddress, actorText } from './actor-address.ts';
 import { actorsOf } from './actors-of.ts';
@@ -22,6 +24,7 @@ import { type RecordedAddresses, RestoredAddresses } from './recorded-refs.ts';
 import { type NodePlan, type RestorePlan, restorePlan } from './restore-plan.ts';
 import { RestoredActors } from './restored-actors.ts';
 import { Restoring } from './restoring.ts';
+import { prefixesIn } from './saved-prefixes.ts';
 import type { MessageOf } from './snapshot-control.ts';
 import type { ActorSnapshot, DefinitionSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
 
@@ -50,6 +53,7 @@ function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
  */
 export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready?: () => void): Promise<void> {
   const snapshot = inOneSystem(withoutUnsafeMembers(kernel, mustFit(given, kernel.nodes.all)), kernel.name);
+  kernel.use(RouteeIdentities).restore(prefixesIn(given, snapshot.actors, kernel.nodes.remote !== undefined));
   const { channel } = kernel.use(Restoring);
   const root = kernel.root.cell;
   const plan: RestorePlan = restorePlan(kernel, root === undefined ? 0 : kernel.refs.exportId(root), snapshot);
@@ -63,12 +67,17 @@ export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready
       { actors: plan.unordered },
       'the snapshot lacks the start order of these supervisors, so their children are restored in the order of their nodes',
     );
-  const addresses = new RestoredAddresses(kernel.nodes.all, snapshot.definitions);
+  const addresses = new RestoredAddresses(kernel.nodes.all, snapshot);
   const current = new Map<string, DefinitionSnapshot>();
   await onAll(plan, async (node) => {
     for (const definition of await prepare(kernel, snapshot, addresses, node, ready === undefined))
       addCurrent(current, definition);
   });
+  // No node loads a definition that has only stopped actors, but the application may have.
+  for (const { key } of snapshot.definitions) {
+    const of = current.has(key) ? undefined : ActorType.find(key)?.interface;
+    if (of !== undefined) current.set(key, { key, kinds: of.kinds, streams: of.streams });
+  }
   const loaded = [...current.values()];
   try {
     await onAll(plan, ({ node, lastId: recorded, stamp }) => {

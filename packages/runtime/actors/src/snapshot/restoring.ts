@@ -178,8 +178,9 @@ export class Restoring {
   private interfacesOf(loaded: readonly DefinitionSnapshot[]): Interface[] {
     const current = new Map(loaded.map((definition) => [definition.key, definition]));
     return this.definitions.splice(0).map((saved) => {
-      const { key, kinds, streams } = current.get(saved.key) ?? ActorType.find(saved.key)?.interface ?? saved;
-      return Interface.of(key, kinds, streams);
+      const now = current.get(saved.key) ?? ActorType.find(saved.key)?.interface;
+      if (now === undefined) return Interface.ofStopped(saved.key, saved.kinds, saved.streams);
+      return Interface.of(now.key, now.kinds, now.streams);
     });
   }
 

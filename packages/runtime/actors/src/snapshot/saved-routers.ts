@@ -3,6 +3,7 @@
 import { Flag } from '../cell/cell.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
+import { Followed } from '../naming/followed.ts';
 import { ownRouter, RouterTable, type Routing } from '../naming/router.ts';
 import { flag, oneOf, optional, record, text } from '../nodes/control-check.ts';
 import { isCount, MAIN_NODE } from '../nodes/wire.ts';
@@ -22,6 +23,8 @@ export interface SavedRouter<R> {
   readonly turn: number;
   readonly isClosed: boolean;
   readonly routees: readonly R[];
+  /** Set only during a restore: for each routee, whether the snapshot lacks it. */
+  readonly hasStopped?: readonly boolean[];
 }
 
 /** What an inspected state has in place of a router. Its fields are those of `SavedRouter`. */
@@ -92,6 +95,8 @@ export class RestoredRouters {
     const { kernel } = this;
     const router = new RouterTable(kernel, this.routingOf(saved), saved.follows);
     router.continueFrom(saved);
+    // Otherwise the first messages would go to stopped routees, until their nodes have answered.
+    for (const [at, ref] of saved.routees.entries()) if (saved.hasStopped?.[at]) kernel.use(Followed).addStopped(ref);
     const owner = kernel.exported(saved.owner);
     if (owner !== undefined) ownRouter(kernel.lifecycle.contextOf(owner), router);
     this.routers.set(saved.number, router);

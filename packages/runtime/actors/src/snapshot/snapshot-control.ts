@@ -1,5 +1,6 @@
 /** The control messages of snapshots and restores. A snapshot's initiator is the node on which it was requested. */
 
+import type { IdentityPrefixes } from '../naming/routee-identities.ts';
 import type { Lane } from '../nodes/wire.ts';
 import type { NodeOrder } from './actor-details.ts';
 import type { Piece, SentPiece } from './record-writer.ts';
@@ -48,6 +49,8 @@ export type SnapshotMessage =
       readonly order?: NodeOrder | undefined;
       /** Whether a recorded state has a `version`. */
       readonly hasVersions?: boolean;
+      /** A release before 0.7 neither sends nor reads them. */
+      readonly prefixes?: IdentityPrefixes;
     }
   /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */
   | { readonly op: 'snapshot-refused'; readonly id: string; readonly why: AbortReason; readonly of: string }

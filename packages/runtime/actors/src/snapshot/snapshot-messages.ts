@@ -1,5 +1,6 @@
 /** How the control messages of snapshots and restores are validated and handled. */
 
+import { isPrefixes } from '../naming/routee-identities.ts';
 import type { MessageSpecs } from '../nodes/control.ts';
 import { flag, listOf, object, optional, pair, policy, record, text } from '../nodes/control-check.ts';
 import { DATA, isCount, isId, REPLY } from '../nodes/wire.ts';
@@ -57,7 +58,14 @@ export function snapshotMessages(snapshots: Snapshots): MessageSpecs<SnapshotMes
       handle: (from, part) => snapshots.onPart(from, part),
     },
     'snapshot-done': {
-      fields: [id, ['pieces', isCount], ['lastId', isCount], ['root', isCount], ['order', optional(order)]],
+      fields: [
+        id,
+        ['pieces', isCount],
+        ['lastId', isCount],
+        ['root', isCount],
+        ['order', optional(order)],
+        ['prefixes', optional(isPrefixes)],
+      ],
       throwsIfBusy: true,
       handle: (from, done) => snapshots.onDone(from, done),
     },

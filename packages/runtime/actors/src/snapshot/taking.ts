@@ -4,6 +4,7 @@ import { Causality } from '../causal/causality.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { payloadSize } from '../mailbox/payload-size.ts';
+import type { IdentityPrefixes } from '../naming/routee-identities.ts';
 import { MAIN_NODE } from '../nodes/wire.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 import type { NodeOrder } from './actor-details.ts';
@@ -47,6 +48,7 @@ export class Taking {
   private readonly ends: Outcome;
   private readonly takenAt: number;
   private readonly parts = new Map<number, Part>();
+  private readonly prefixes = new Map<number, IdentityPrefixes>();
   /** The id of the root actor, as reported by the main node. */
   private root = 0;
   private bytes = 0;
@@ -91,7 +93,8 @@ export class Taking {
     part.pieces.push(piece);
   }
 
-  onDone(from: number, { pieces, lastId, root, stamp, order, hasVersions }: MessageOf<'snapshot-done'>): void {
+  onDone(from: number, done: MessageOf<'snapshot-done'>): void {
+    const { pieces, lastId, root, stamp, order, hasVersions, prefixes } = done;
     const part = this.parts.get(from);
     const clock = this.clusterNames ? undefined : Causality.of(this.kernel)?.clock;
     if (part === undefined || part.lastId !== undefined || clock?.isStamp(stamp, from) === false)
@@ -102,6 +105,7 @@ export class Taking {
     else if (from === MAIN_NODE) this.root = root;
     part.lastId = lastId;
     part.order = order;
+    if (prefixes !== undefined) this.prefixes.set(from, { ...prefixes, node: part.name });
     this.hasVersions ||= hasVersions === true;
     part.stamp = clock === undefined ? undefined : stamp;
     for (const { lastId } of this.parts.values()) if (lastId === undefined) return;
@@ -139,6 +143,7 @@ export class Taking {
       root: this.root,
       policy: CHILD_DEFAULTS,
       nodes: [...this.parts.values()].map((part) => ({ ...part, lastId: part.lastId as number })),
+      identityPrefixes: [...this.parts.keys()].flatMap((node) => this.prefixes.get(node) ?? []),
     });
   }
 }

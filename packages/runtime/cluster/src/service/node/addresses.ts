@@ -9,6 +9,7 @@
 import { createHmac } from 'node:crypto';
 import { contextIn, innerExtra, isCount, type Kernel, withContext } from '@troupe/actors';
 import { type ActorRef, EntityAddress, UNKNOWN } from '@troupe/actors/host';
+import { RouteeIdentities } from '@troupe/actors/internal';
 import type { ReferenceHook } from '@troupe/codec';
 import { isFields, malformed } from '../broker/records.ts';
 import { isName } from '../settings.ts';
@@ -40,6 +41,7 @@ export class Addresses implements ReferenceHook {
   private readonly self: Identity;
   private readonly table: NodeTable;
   private readonly allowed: AllowList;
+  private readonly identities: RouteeIdentities;
   private readonly ownSeals = new WeakMap<ActorRef, number>();
 
   constructor(kernel: Kernel, self: Identity, table: NodeTable, allowed: AllowList) {
@@ -47,6 +49,7 @@ export class Addresses implements ReferenceHook {
     this.self = self;
     this.table = table;
     this.allowed = allowed;
+    this.identities = kernel.use(RouteeIdentities);
   }
 
   encodeNode(index: number): WireNode {
@@ -102,22 +105,29 @@ export class Addresses implements ReferenceHook {
     // The key of a remote ref is its incarnation, `#` and the name of its definition.
     const definition = this.allowed.byKey(key)?.name ?? key.slice(key.indexOf('#') + 1);
     if (seal === undefined && !this.ownSeals.has(ref)) this.ownSeals.set(ref, this.sealOf(node, id, definition));
-    return [this.encodeNode(node), id, definition, kinds, streams, name, seal ?? this.ownSeals.get(ref)];
+    const data = [this.encodeNode(node), id, definition, kinds, streams, name, seal ?? this.ownSeals.get(ref)];
+    // Release 0.6 ignores the identity.
+    const identity = this.identities.restoredIdentity(ref);
+    if (identity !== undefined) data.push(identity);
+    return data;
   }
 
   /** @throws TROUPE_FRAME_MALFORMED */
   decode(data: unknown): object {
     if (EntityAddress.isData(data)) return EntityAddress.decode(this.kernel, data);
-    const [wire, id, definition, kinds, streams, name, seal] = Array.isArray(data) ? (data as unknown[]) : [];
+    const [wire, id, definition, kinds, streams, name, seal, identity] = Array.isArray(data) ? (data as unknown[]) : [];
     if (!isCount(id) || typeof definition !== 'string' || !Array.isArray(kinds) || !isCount(seal))
       throw malformed('ref');
     const length = kinds.reduce((sum: number, kind) => sum + (typeof kind === 'string' ? kind.length : 0), 0);
-    if (definition.length + length > REF_TEXT_MAX) throw malformed('ref');
+    const identityLength = typeof identity === 'string' ? identity.length : 0;
+    if (definition.length + length + identityLength > REF_TEXT_MAX) throw malformed('ref');
     const node = this.decodeNode(wire);
     const remote = this.table.at(node);
     if (remote !== undefined) {
       const key = `${incarnationOf(remote.id)}#${definition}`;
-      return this.kernel.refs.decodeActor([node, id, key, kinds, streams, name, seal]);
+      const ref = [node, id, key, kinds, streams, name, seal];
+      if (identity !== undefined) ref.push(identity);
+      return this.kernel.refs.decodeActor(ref);
     }
     const own = this.allowed.byName(definition);
     if (own === undefined || seal !== this.sealOf(node, id, definition)) throw malformed('ref');
