@@ -32,13 +32,13 @@ export function prefixesIn(
 /** Returns the prefixes of a node that was recorded before release 0.7, if the snapshot implies them. */
 function derived(
   snapshot: SystemSnapshot,
-  { name, process }: NodeSnapshot,
+  { name, process: owner }: NodeSnapshot,
   isInCluster: boolean,
 ): IdentityPrefixes | undefined {
-  if (process !== undefined) {
+  if (owner !== undefined) {
     // A cluster snapshot names its nodes `process.node`.
-    const start = name.startsWith(`${process}.`) ? process.length : name.lastIndexOf('.');
-    return { ...prefixesInCluster(name.slice(start + 1), process), node: name };
+    const start = name.startsWith(`${owner}.`) ? owner.length : name.lastIndexOf('.');
+    return { ...prefixesInCluster(name.slice(start + 1), owner), node: name };
   }
   // The snapshot of one process lacks that process's name, so the new process must have the same.
   if (isInCluster) return undefined;
