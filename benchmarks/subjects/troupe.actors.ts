@@ -48,7 +48,7 @@ export const Counter = defineActor(import.meta, 'Counter', {
     inc(state, _n: number) {
       state.count++;
     },
-    message(state, _message: Message) {
+    message(state, _message: Message | (Small & { readonly replyTo: Ref<ReportProtocol> })) {
       state.count++;
     },
     async incAsync(state, _n: number) {
@@ -65,7 +65,7 @@ interface ReportProtocol {
   counted(count: number): void;
 }
 
-export type Flavour = 'inc' | 'object' | 'realistic' | 'share' | 'async';
+export type Flavour = 'inc' | 'object' | 'ref' | 'realistic' | 'share' | 'async';
 
 interface Burst {
   readonly counters: readonly RefOf<typeof Counter>[];
@@ -94,7 +94,7 @@ export const Producer = defineActor(import.meta, 'Producer', {
     more(state, _: void, ctx) {
       const { counters, each, flavour } = state.burst!;
       const until = Math.min(each, state.sent + Math.ceil(SLICE / counters.length));
-      SENDERS[flavour](counters, state.sent, until);
+      SENDERS[flavour](counters, state.sent, until, ctx.self);
       state.sent = until;
       if (until < each) (ctx.self as Ref<ProducerProtocol>).tell.more();
       else for (const counter of counters) counter.tell.report(ctx.self);
@@ -106,7 +106,7 @@ export const Producer = defineActor(import.meta, 'Producer', {
   },
 });
 
-type Sender = (counters: Burst['counters'], from: number, until: number) => void;
+type Sender = (counters: Burst['counters'], from: number, until: number, replyTo: Ref<ReportProtocol>) => void;
 
 const SENDERS: Readonly<Record<Flavour, Sender>> = {
   inc(counters, from, until) {
@@ -114,6 +114,10 @@ const SENDERS: Readonly<Record<Flavour, Sender>> = {
   },
   object(counters, from, until) {
     for (let i = from; i < until; i++) for (const counter of counters) counter.tell.message(small(i));
+  },
+  ref(counters, from, until, replyTo) {
+    for (let i = from; i < until; i++)
+      for (const counter of counters) counter.tell.message({ type: 'inc', id: 7, n: i, replyTo });
   },
   realistic(counters, from, until) {
     for (let i = from; i < until; i++) for (const counter of counters) counter.tell.message(realistic(i));

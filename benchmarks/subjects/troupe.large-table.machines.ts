@@ -1,4 +1,5 @@
 import { defineReplicated, replicated } from 'troupe/compose';
+import { BATCHES_PER_SNAPSHOT } from '../workloads/large-table.ts';
 
 type Row = { name: string; tags: string[]; visits: number };
 
@@ -17,4 +18,6 @@ const customers = replicated({
 });
 
 export const PbftTable = defineReplicated(import.meta, 'PbftTable', customers, 'pbft');
-export const RaftTable = defineReplicated(import.meta, 'RaftTable', customers, 'raft');
+export const RaftTable = defineReplicated(import.meta, 'RaftTable', customers, 'raft', {
+  raft: { snapshotEntries: BATCHES_PER_SNAPSHOT },
+});

@@ -10,7 +10,7 @@ import { askBench } from '../workloads/round-trips.ts';
 import type { Prepare } from './subject.ts';
 import { Big, Counter, Echo, type Flavour, Holder, Once, Player, Producer, players, tally } from './troupe.actors.ts';
 
-type LocalFlavour = Exclude<Flavour, 'realistic'>;
+type LocalFlavour = Exclude<Flavour, 'realistic' | 'ref'>;
 
 /** The variants send a number, a checked and copied object, a shared object, or a number to an async handler. */
 export const local: Readonly<Record<LocalFlavour, Readonly<Record<string, Prepare>>>> = {

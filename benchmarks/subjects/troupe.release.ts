@@ -1,6 +1,6 @@
 /**
  * An earlier release, taken from the Git history. It runs the same benchmark code as `troupe`, and is loaded in the same
- * way. The modules that this file imports may therefore use only names that the release exports.
+ * way. The modules that this file imports may therefore use only names and options that the release has.
  */
 import { cpSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -11,9 +11,12 @@ import { dht } from './troupe.dht.ts';
 import { pbft } from './troupe.pbft.ts';
 import { firstPut } from './troupe.raft.first-put.ts';
 import { raft } from './troupe.raft.ts';
+import { savina } from './troupe.savina.ts';
+import { tasks } from './troupe.tasks.ts';
+import { threads } from './troupe.threads.ts';
 
-const VERSION = '0.5.0';
-const COMMIT = 'e4ddd791';
+const VERSION = '0.6.0';
+const COMMIT = 'e0674d57';
 /** Inside this workspace, so that the release finds its third-party dependencies. */
 const ROOT = join(import.meta.dirname, '../../dist/releases', COMMIT);
 
@@ -25,6 +28,9 @@ export const subjects: readonly Subject[] = [
     unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
     preload: () => runtimeOf(releaseRoot()),
     suites: {
+      threads: only(threads, 'counting-small', 'counting-with-ref', 'counting-realistic'),
+      tasks: only(tasks, 'small-256'),
+      savina: only(savina, 'bank'),
       raft: { ...only(raft, 'put-memory-256'), 'first-put': () => firstPut(releaseRoot()) },
       pbft: only(pbft, 'mac-1', 'mac-256'),
       dht: only(dht, 'put-64', 'put-durable-64'),
@@ -40,7 +46,7 @@ function releaseRoot(): string {
   using release = extract(COMMIT, 'package.json', 'tsconfig.json', 'packages', 'scripts');
   cpSync(release.path, ROOT, { recursive: true });
   mkdirSync(join(ROOT, 'node_modules/@troupe'), { recursive: true });
-  for (const manifest of globSync(join(ROOT, 'packages/*/package.json'))) {
+  for (const manifest of globSync(join(ROOT, 'packages/{*,*/*}/package.json'))) {
     const { name } = JSON.parse(readFileSync(manifest, 'utf8')) as { name: string };
     symlinkSync(dirname(manifest), join(ROOT, 'node_modules', name), 'junction');
   }

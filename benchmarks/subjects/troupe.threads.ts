@@ -28,6 +28,7 @@ export const prepareCold: Prepare = () => counting('realistic');
 
 export const threads: Readonly<Record<string, Prepare>> = {
   ...floods,
+  'counting-with-ref': () => counting('ref'),
   'counting-realistic-cold': () => coldBench(import.meta.url),
   'ping-pong': () => pingPong(false),
   'ping-pong-latency': () => pingPong(true),

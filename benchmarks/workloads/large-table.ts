@@ -4,14 +4,16 @@ import { cost, rate, type Workload } from './workload.ts';
 
 export const TABLE_ROWS = 200_000;
 const IN_FLIGHT = 16;
+/** PBFT takes a checkpoint after at most this many batches. Raft is set to take a snapshot as often. */
+export const BATCHES_PER_SNAPSHOT = 4_096;
 
 /** Small writes to a large `replicated` table, with the pauses for its checkpoints. */
 export const LARGE_TABLE: Workload = {
   name: 'large-table',
-  about: `Calls that each change one of ${TABLE_ROWS.toLocaleString('en')} rows of a replicated table on disk, ${IN_FLIGHT} in flight. Every sample of PBFT includes a checkpoint.`,
+  about: `Calls that each change one of ${TABLE_ROWS.toLocaleString('en')} rows of a replicated table on disk, ${IN_FLIGHT} in flight. Every sample includes a snapshot, which Raft is set to take as often as PBFT.`,
   results: [rate('large-table', 'calls/s'), cost('large-table-p99.9', 'ms'), cost('large-table-longest', 'ms')],
-  // PBFT takes a checkpoint after at most 4,096 batches. A sample is longer, so that calls have to wait for it.
-  count: 4_100 * IN_FLIGHT,
+  // A sample is longer than that even if every batch is full, so that calls have to wait for a snapshot.
+  count: (BATCHES_PER_SNAPSHOT + 4) * IN_FLIGHT,
   fixed: true,
   samplesMax: 3,
   isSlow: true,

@@ -24,6 +24,12 @@ export const THREADS: readonly Workload[] = [
     limit: 'limit:msgpackr-ring',
   },
   {
+    name: 'counting-with-ref',
+    about: "The messages of counting-small with the producer's ref in a field replyTo.",
+    results: [rate('counting-with-ref', 'messages/s')],
+    count: 1_000_000,
+  },
+  {
     name: 'counting-realistic',
     about: 'A producer sends AppendEntries messages with two entries to a counter on another thread.',
     results: [rate('counting-realistic', 'messages/s')],

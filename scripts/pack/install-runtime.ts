@@ -23,8 +23,7 @@ const { values, positionals } = parseArgs({
 const [project] = positionals;
 if (project === undefined) throw new Error('Expected a folder: node scripts/pack/install-runtime.ts FOLDER');
 const bundler: typeof import('./join.ts') = await import(pathToFileURL(join(values.root, 'scripts/pack/join.ts')).href);
-// Release 0.5.0 bundles only the runtime.
-const { joinModules, RUNTIME, JOINED = RUNTIME } = bundler;
+const { joinModules, RUNTIME, JOINED } = bundler;
 const installed = join(project, 'node_modules');
 const staging = values.standalone ? join(project, 'staging') : join(installed, '@troupe');
 const services = values.service === undefined ? [] : [values.service];
