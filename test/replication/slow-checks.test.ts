@@ -76,6 +76,39 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('a machine that restores in tu
   });
 });
 
+const snapshots = { running: 0, runningMax: 0, onBegun: (): unknown => undefined };
+export const OneAtATime = raft.defineRaft(import.meta, 'OneAtATime', {
+  ...machine,
+  *snapshotInTurns(state: State) {
+    const bytes = machine.snapshot(state);
+    snapshots.runningMax = Math.max(snapshots.runningMax, ++snapshots.running);
+    try {
+      snapshots.onBegun();
+      for (const end = performance.now() + 100; performance.now() < end; ) yield;
+      return [bytes];
+    } finally {
+      snapshots.running--;
+    }
+  },
+});
+
+it('never overlaps the check of a stop with another snapshot of the machine', async () => {
+  Object.assign(bank, { fee: 0, hasCache: true, meanwhile: async () => {} });
+  const options = { machine: OneAtATime, nodes: { a: 'main' }, storage: { directory: testDirectory(), create: true } };
+  const first = await newSystem();
+  const handle = await raft.start(first, options);
+  await handle.propose(100);
+  let other: Promise<unknown> | undefined;
+  snapshots.onBegun = () => (other ??= new Promise(setImmediate).then(() => handle.takeSnapshot('a')));
+  await first[Symbol.asyncDispose]();
+  await other;
+  expect(snapshots).toMatchObject({ running: 0, runningMax: 1 });
+
+  bank.fee = 5;
+  await using second = await newSystem();
+  expect(await (await raft.start(second, options)).read(null)).toBe(100);
+});
+
 const SLOW_ROWS = 200;
 const encoded = new Set<number>();
 class SlowRow {
