@@ -1,4 +1,4 @@
-/** `node store.ts NAME DIRECTORY FORM|marker` writes one sample of `../fixtures/stores`, and sends itself SIGKILL. */
+/** `node store.ts NAME DIRECTORY FORM|marker` writes one sample of `../fixtures/stores`, and sends itself SIGKILL unless the form is `closed`. */
 import { globSync, mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +27,11 @@ if (form === 'marker') {
   void begin(system, directory).then(() => Promise.reject(new Error('The operation was not killed. Record again.')));
   while (paths.some((path) => globSync(join(directory, path)).length === 0)) await setImmediate();
 } else if (form === 'killed') await write({ directory, create: true });
-else if (form === 'postgres') {
+else if (form === 'closed') {
+  await write({ directory, create: true });
+  await system[Symbol.asyncDispose]();
+  process.exit();
+} else if (form === 'postgres') {
   await using server = await startPostgres();
   await write({ postgres: { connectionString: server.connectionString } });
   dumpPostgres(server.connectionString, directory);
