@@ -68,7 +68,8 @@ export class RunReader {
   }
 
   private disconnect(): void {
-    this.stream = void this.stream?.return?.();
+    this.stream?.return?.();
+    this.stream = undefined;
   }
 
   private async read(kind: RunReader['kind']): Promise<RunState | undefined> {

@@ -50,7 +50,8 @@ export class ActivationTable {
     this.limits = limits;
     this.trimAt = limits.activeMax;
     // A sweep that was planned before a restart of the service would use the earlier limits.
-    this.sweeper = void this.kernel.timers.cancel(this.sweeper);
+    this.kernel.timers.cancel(this.sweeper);
+    this.sweeper = undefined;
   }
 
   /** Removes an idle or closed entity, and runs its `passivated` hook. */

@@ -47,13 +47,15 @@ export class HeldReplies {
 
   /** Sends all replies, and holds no more until the oldest message is accepted. */
   giveUp(): void {
-    this.timer = void this.timers.cancel(this.timer);
+    this.timers.cancel(this.timer);
+    this.timer = undefined;
     for (let next = this.waiting.shift(); next !== undefined; next = this.waiting.shift())
       if (typeof next === 'function') next();
   }
 
   private advance(): void {
-    this.timer = void this.timers.cancel(this.timer);
+    this.timers.cancel(this.timer);
+    this.timer = undefined;
     for (let next = this.waiting.shift(); next !== undefined; next = this.waiting.shift()) {
       if (typeof next === 'function') next();
       else if (next.status !== 'removed') {

@@ -72,8 +72,11 @@ export class StagedDelivery {
       if (receivers.length === 0) await store.staging.adopt(type, forwarded);
       return onPage(receivers.length === 0);
     }
-    for (const [name, { left, isBlocked }] of lanes)
-      if (isBlocked && lanes.delete(name)) for (const { key } of left) queued.delete(key);
+    for (const [name, { left, isBlocked }] of lanes) {
+      if (!isBlocked) continue;
+      lanes.delete(name);
+      for (const { key } of left) queued.delete(key);
+    }
     const decode = (bytes: Uint8Array): unknown => decodeOn(kernel, namespaceOf(type), bytes);
     const [blockedKeys, blockedOrders] = [new Set(receivers), new Set<string | undefined>()];
     const skipped: string[] = [];

@@ -90,7 +90,8 @@ export class StagingPoller implements Poller {
     const shard = isQueue(type) ? shardOf(type, '') : shardOfRows(type);
     if (coordinator.local.serves(type, shard)) return this.pollSoon();
     // A poll is followed by several others, which find the rows that are added while this request is in flight.
-    if (waking.size === waking.add(type).size) return;
+    if (waking.has(type)) return;
+    waking.add(type);
     void Promise.all([coordinator.wakePoller(type, shard), sleep(this.kernel, POLL.min)]).then(() =>
       waking.delete(type),
     );

@@ -105,7 +105,8 @@ export class Saver {
 
   /** Starts the saves that `addLater` has put off. */
   flush(): void {
-    this.lazyTimer = void this.kernel.timers.cancel(this.lazyTimer);
+    this.kernel.timers.cancel(this.lazyTimer);
+    this.lazyTimer = undefined;
     for (const activation of this.lazy) activation.save();
     this.lazy.clear();
   }

@@ -47,7 +47,7 @@ export class Arrivals {
     if (!request?.url?.startsWith(this.#prefix)) return;
     this.#open.set(request, response);
     // Each gateway adds a listener, which must not use up the application's.
-    response.setMaxListeners(response.getMaxListeners() && response.getMaxListeners() + 1);
+    if (response.getMaxListeners() > 0) response.setMaxListeners(response.getMaxListeners() + 1);
     response.once('close', () => this.#open.delete(request));
   }
 

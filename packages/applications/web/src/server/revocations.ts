@@ -35,7 +35,9 @@ export class Revocations {
   /** @param by The request in whose async context `disconnect` was called. */
   add(userId: string, by: Arrival | undefined): void {
     const isAlone = by !== undefined && (this.lastOf(userId) <= by.epoch || this.#byUser.get(userId)?.onlyBy === by);
-    if (this.#byUser.set(userId, { epoch: ++this.epoch, onlyBy: isAlone ? by : undefined }).size <= USERS_MAX) return;
+    this.epoch++;
+    this.#byUser.set(userId, { epoch: this.epoch, onlyBy: isAlone ? by : undefined });
+    if (this.#byUser.size <= USERS_MAX) return;
     this.#byUser.clear();
     this.#clearedAt = this.epoch;
   }

@@ -51,7 +51,10 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
 
   function onUpgrade(request: IncomingMessage, socket: HttpSocket, head: Buffer): void {
     socket.on('error', () => socket.destroy());
-    if (!isOwn(request)) return void (hasListener(request) || socket.destroy());
+    if (!isOwn(request)) {
+      if (!hasListener(request)) socket.destroy();
+      return;
+    }
     // The connection's previous response has not ended, so no status can be sent.
     if (socket._httpMessage) return socket.destroySoon();
     const forget = sockets.expect(request.headers['sec-websocket-key'], responder.epoch, (onOpen) =>

@@ -73,7 +73,9 @@ export class Sockets {
   /** Returns the function that forgets the upgrade. @param epoch The epoch of revocations at its arrival. */
   expect(key: string | undefined, epoch: number, handshake: Handshake): () => void {
     if (key !== undefined && !this.#expected.has(key)) this.#expected.set(key, { handshake, epoch });
-    return () => void (this.#expected.get(key)?.handshake === handshake && this.#expected.delete(key));
+    return () => {
+      if (this.#expected.get(key)?.handshake === handshake) this.#expected.delete(key);
+    };
   }
 
   /** Completes the handshake, if the request is an upgrade. */

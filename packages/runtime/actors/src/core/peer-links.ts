@@ -66,7 +66,10 @@ export class PeerLinks {
 
   send(to: NodeId, message: unknown): void {
     this.sent++;
-    if (this.isCut(to)) return void this.lost++;
+    if (this.isCut(to)) {
+      this.lost++;
+      return;
+    }
     const ref = this.table.find(to);
     if (ref === undefined) return this.hold(to, message);
     if (this.held.size > 0) this.release(to);
