@@ -77,7 +77,10 @@ describe('createSystem', () => {
       { supervision: { intensty: 3 } },
       "the options of supervision to be among strategy, intensity, period, autoShutdown, got 'intensty'",
     ],
-    [{ nodes: 1, compute: { thread: 3 } }, "the options of compute to be among threads, queueMax, got 'thread'"],
+    [
+      { nodes: 1, compute: { thread: 3 } },
+      "the options of compute to be among threads, queueMax, threadsMin, resourceLimits, hangTimeout, got 'thread'",
+    ],
     [{ nodes: 1, clock: { kind: 'lamport', offset: 3 } }, "the options of the lamport clock to be none, got 'offset'"],
     [
       { nodes: [{ name: 'a', redelivr: 'begun' }] },

@@ -1,4 +1,4 @@
-export type { ComputePoolOptions } from './compute/compute-pool.ts';
+export type { ComputePoolOptions } from './compute/pool-options.ts';
 export { THREAD_ERRORS, type ThreadErrorCode, threadError } from './errors.ts';
 export { jsonLogger, LOG_LEVELS } from './host/log.ts';
 export { type NodeHost, nodeHost } from './host/node-host.ts';

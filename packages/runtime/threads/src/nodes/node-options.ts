@@ -14,7 +14,7 @@ import {
 } from '@troupe/actors';
 import { NODES_MAX } from '@troupe/actors/host';
 import { isRingSize, RING_BYTES_DEFAULT, RING_BYTES_MAX, RING_BYTES_MIN } from '../ring/memory.ts';
-import { checkedLimits } from './resource-limits.ts';
+import { checkedLimits } from '../runtime/resource-limits.ts';
 
 /** Options for one worker node. */
 export interface NodeOptions {
@@ -139,7 +139,7 @@ export function nodePolicy(options: NodeOptions): NodePolicy {
     throw optionInvalid(`the redeliver of node ${name}`, `one of ${[...REDELIVERIES].join(', ')}`, redeliver);
   return {
     name,
-    resourceLimits: checkedLimits(name, resourceLimits),
+    resourceLimits: checkedLimits(`the resourceLimits of node ${name}`, resourceLimits),
     restarts,
     restartPeriod,
     backoff,

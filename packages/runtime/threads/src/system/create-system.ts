@@ -18,7 +18,7 @@ import {
 } from '@troupe/actors';
 import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
 import { checkDefaults } from '@troupe/actors/internal';
-import type { ComputePoolOptions } from '../compute/compute-pool.ts';
+import type { ComputePoolOptions } from '../compute/pool-options.ts';
 import { jsonLogger, LOG_LEVELS } from '../host/log.ts';
 import { loadModule, mustNotBeNode } from '../host/node-thread.ts';
 import { autoNodeCount, SIMULATED_AUTO_NODES } from '../nodes/auto-nodes.ts';

@@ -16,7 +16,8 @@ import {
   type SystemNetwork,
   type SystemOptions,
 } from '@troupe/actors';
-import { type ComputePoolOptions, PiscinaPool } from '../compute/compute-pool.ts';
+import { PiscinaPool } from '../compute/compute-pool.ts';
+import type { ComputePoolOptions } from '../compute/pool-options.ts';
 import { nodeHost } from '../host/node-host.ts';
 import { failWithSystem } from './process-exit.ts';
 
@@ -57,6 +58,7 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => {}, 2 ** 30);
   failWithSystem(system);
+  compute.warmUp();
   return system;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Validates a node's resource limits before it starts, because limits that V8 cannot start with abort the whole
+ * Validates a thread's resource limits before it starts, because limits that V8 cannot start with abort the whole
  * process.
  */
 
@@ -26,21 +26,21 @@ const MOST = 2 ** 20;
  */
 const YOUNG_DEFAULT = 48;
 
-/** @throws TROUPE_OPTION_INVALID */
-export function checkedLimits(node: string, limits: unknown): ResourceLimits {
+/**
+ * @param option names the option in an error
+ * @throws TROUPE_OPTION_INVALID
+ */
+export function checkedLimits(option: string, limits: unknown): ResourceLimits {
   if (limits === undefined) return {};
   if (typeof limits !== 'object' || limits === null || Array.isArray(limits))
-    throw invalid(node, `an object with any of ${Object.keys(LEAST).join(', ')}`, limits);
+    throw optionInvalid(option, `an object with any of ${Object.keys(LEAST).join(', ')}`, limits);
   for (const [name, value] of Object.entries(limits)) {
     if (!Object.hasOwn(LEAST, name))
-      throw invalid(node, `an object whose keys are among ${Object.keys(LEAST).join(', ')}`, name);
+      throw optionInvalid(option, `an object whose keys are among ${Object.keys(LEAST).join(', ')}`, name);
     const least = LEAST[name as keyof ResourceLimits];
     if (value !== undefined && !(typeof value === 'number' && value >= least && value <= MOST))
-      throw invalid(node, `an object whose ${name} is a number from ${least} to ${MOST}`, value);
+      throw optionInvalid(option, `an object whose ${name} is a number from ${least} to ${MOST}`, value);
   }
   const { maxOldGenerationSizeMb, maxYoungGenerationSizeMb = YOUNG_DEFAULT } = limits as ResourceLimits;
   return maxOldGenerationSizeMb === undefined ? limits : { ...limits, maxYoungGenerationSizeMb };
 }
-
-const invalid = (node: string, expected: string, got: unknown): Error =>
-  optionInvalid(`the resourceLimits of node ${node}`, expected, got);

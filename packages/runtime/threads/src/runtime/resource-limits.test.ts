@@ -38,7 +38,7 @@ describe('the resource limits of a node', () => {
       { toString: 64 },
     ];
     for (const limits of wrong)
-      expect(() => checkedLimits('n1', limits), JSON.stringify(limits)).toThrow(
+      expect(() => checkedLimits('the resourceLimits of node n1', limits), JSON.stringify(limits)).toThrow(
         expect.objectContaining({
           code: 'TROUPE_OPTION_INVALID',
           message: expect.stringMatching(/^Expected the resourceLimits of node n1 to be .*, got .*\.$/) as string,
