@@ -57,3 +57,10 @@ test('the other programs and the examples name no type that Troupe keeps to itse
   expect(output.split('\n').filter((line) => /cannot be named/.test(line) && line.includes('/troupe/'))).toEqual([]);
   expect(globSync('declarations-others/dist/examples/hello/*.d.ts', { cwd: inject('installed') })).not.toEqual([]);
 });
+
+test('a module compiles with declarations, whichever entry points its project imports', async () => {
+  const modules = SNIPPETS.filter(({ text }) => /^export /m.test(text) && !/from '(?!troupe|node:)/.test(text));
+  const byImports = Map.groupBy(modules, ({ text }) => [...new Set(text.match(/'troupe[\w/-]*'/g))].sort().join());
+  for (const [index, [imports, snippets]] of [...byImports].entries())
+    expect(await compile(`declarations-${index}`, snippets, { lib: ['esnext'], skipLibCheck: true }), imports).toBe('');
+});

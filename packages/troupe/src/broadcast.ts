@@ -1,3 +1,4 @@
 /** Links, failure detectors, broadcast and consensus, as composable protocol cores. */
 
 export * from '@troupe/broadcast';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/cache';
+export type {} from './common-types.ts';

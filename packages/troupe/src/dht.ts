@@ -1,1 +1,2 @@
 export * from '@troupe/dht/service';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/durable';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/entity';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/lock/service';
+export type {} from './common-types.ts';

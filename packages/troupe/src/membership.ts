@@ -1,1 +1,2 @@
 export * from '@troupe/membership/service';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/nats';
+export type {} from './common-types.ts';

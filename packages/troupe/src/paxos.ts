@@ -1,1 +1,2 @@
 export * from '@troupe/paxos/service';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/pbft/service';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/postgres';
+export type {} from './common-types.ts';

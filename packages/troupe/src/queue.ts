@@ -1,1 +1,2 @@
 export * from '@troupe/queue';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/raft/service';
+export type {} from './common-types.ts';

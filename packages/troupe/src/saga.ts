@@ -1,1 +1,2 @@
 export * from '@troupe/saga/service';
+export type {} from './common-types.ts';

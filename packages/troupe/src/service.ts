@@ -34,3 +34,4 @@ export {
   type StorageOption,
   type Subscription,
 } from '@troupe/service-kit';
+export type {} from './common-types.ts';

@@ -23,3 +23,4 @@ export {
 export * from '@troupe/snapshot';
 export { decodeGlobalSnapshot, decodeSnapshot, encodeSnapshot, relocateSnapshot } from '@troupe/snapshot/service';
 export { default as snapshotSimulation, type SnapshotObserved } from '@troupe/snapshot/sim';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/commit/transactions';
+export type {} from './common-types.ts';

@@ -1,1 +1,2 @@
 export * from '@troupe/workflow';
+export type {} from './common-types.ts';
