@@ -5,7 +5,7 @@ import { TAGS } from './scripts/test-config.ts';
 export default {
   test: {
     watch: false,
-    include: ['test/toolchains/*.toolchain.ts'],
+    include: ['{test/toolchains,scripts/pack}/*.toolchain.ts'],
     globalSetup: ['test/toolchains/install.setup.ts'],
     maxWorkers: 2,
     testTimeout: 600_000,

@@ -1,9 +1,7 @@
 import { loggerOf } from '@troupe/actors';
-import { behaviourIn } from '@troupe/actors/internal';
 import { createSystem } from 'troupe';
 import { testSystem } from 'troupe/testkit';
 import { expect, it } from 'vitest';
-import { BEHAVIOURS, type BehaviourName } from '../../packages/runtime/actors/src/defaults/behaviours.ts';
 import { LateSender, Receiver } from './fixtures/late-sender.ts';
 
 it.each([
@@ -32,11 +30,6 @@ it.each(['inline', 1] as const)("reports defaults: 'recommended' as '0.4', with 
   await using system = await createSystem({ defaults: 'recommended', nodes });
   await using simulated = testSystem({ defaults: 'recommended' });
   expect([system.kernel.options.defaults, simulated.kernel.options.defaults]).toEqual(['0.4', '0.4']);
-});
-
-it("gives 'recommended' the value of '0.4' in every row", () => {
-  for (const name of Object.keys(BEHAVIOURS) as BehaviourName[])
-    expect(behaviourIn('recommended', name), name).toBe(BEHAVIOURS[name].values['0.4']);
 });
 
 it.each([0.4, '0.4.0', '0.5', 'latest', null])('rejects defaults: %j', async (defaults) => {

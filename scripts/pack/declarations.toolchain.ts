@@ -2,8 +2,8 @@
 import { globSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, inject, test } from 'vitest';
-import { readSnippets } from '../../scripts/snippets.ts';
-import { Project, ROOT, tool } from './project.fixture.ts';
+import { Project, ROOT, tool } from '../../test/toolchains/project.fixture.ts';
+import { readSnippets } from '../snippets.ts';
 
 const SNIPPETS = globSync(['README.md', 'docs/**/*.md'], { cwd: ROOT }).flatMap((path) =>
   readSnippets({ path, text: readFileSync(join(ROOT, path), 'utf8') }),
