@@ -7,10 +7,11 @@ import {
   type Ticks,
   TroupeError,
 } from '@troupe/protocol';
-import { discard, findTests, nameOf, resume, titleOf } from './execution.ts';
-import { type HandlerRequest, has, unknownHandler } from './handlers.ts';
+import { discard, findTests, mayHaveWritten, nameOf, resume, titleOf } from './execution.ts';
+import { CANCEL, type HandlerRequest, has, unknownHandler } from './handlers.ts';
 import { enqueue } from './messages.ts';
 import { failed, type HandlerReply, timedOut } from './outcome.ts';
+import { deferPartRequest } from './parts.ts';
 import { answerReaction, leaseEnd, onReactionStarted, TASKS_MAX } from './reactions.ts';
 import { cancelRound, endSend, removeRound, startRound } from './rounds.ts';
 import type { Action, Answers, CallCause, Cause, MemberState, Round, Step, Task } from './state.ts';
@@ -95,6 +96,7 @@ function advance(step: Step, task: Task): void {
   if (!('members' in wait)) return endTask(step, task, wait);
   if (wait.kind === 'branches') task.round = null;
   else startRound(step, task, wait);
+  if (task.isAborted) endAborted(step, task);
 }
 
 function endTask(step: Step, task: Task, reply: HandlerReply): void {
@@ -116,14 +118,38 @@ export function onAbandon(step: Step, id: unknown): void {
   for (const [sequence] of roundsOf(step.state, task)) cancelRound(step, task, sequence);
 }
 
-/** Ends the generator of a request whose client's signal has aborted. The reply lets the host forget that request. */
-export function onCancel(step: Step, id: RequestId | null, token: unknown): void {
-  const task = step.state.tasks.values().find((each) => each.token !== undefined && each.token === token);
+/**
+ * Notes that a client's signal has aborted.
+ *
+ * @param key the request's token, or its id if it comes from the protocol that uses this one
+ */
+export function onCancel(step: Step, id: RequestId | null, key: unknown): void {
+  const isNamed = (task: Task): boolean => (id === null ? task.id : task.token) === key;
+  const task = key === undefined || key === null ? undefined : step.state.tasks.values().find(isNamed);
   if (task !== undefined) {
-    cancelRound(step, task, task.round);
-    endTask(step, task, timedOut(task.handler, step.now - task.startedAt, []));
+    task.isAborted = true;
+    endAborted(step, task);
   }
   step.out.reply(id, { value: undefined });
+}
+
+/**
+ * Ends the generator of an aborted request if it waits in `until`, where it would take what a later caller should get.
+ * Programs rely on other work to finish, and on all of it if it has written and has no timeout.
+ */
+function endAborted(step: Step, task: Task): void {
+  const { state, program } = step;
+  // A part's request has no token, and is aborted only if the client's has a timeout.
+  const isLimited = task.timeout !== Infinity || task.token === undefined;
+  if (!isLimited && task.history.some((action) => mayHaveWritten(program, action))) return;
+  const rounds = roundsOf(state, task);
+  if (rounds.some(([sequence]) => state.conditions?.has(sequence))) {
+    cancelRound(step, task, task.round);
+    return endTask(step, task, timedOut(task.handler, step.now - task.startedAt, []));
+  }
+  for (const [sequence, { wait }] of rounds)
+    if (wait.part !== undefined && program.parts[wait.part]?.definition?.writes !== undefined)
+      deferPartRequest(step, wait.part, null, { handler: CANCEL, payload: sequence });
 }
 
 export function onAnswers(step: Step, from: NodeId, { incarnation, answers }: Answers): void {

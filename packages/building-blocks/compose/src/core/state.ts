@@ -145,6 +145,8 @@ export interface Task extends HandlerRequest {
   cause?: Cause;
   /** Identifies a request whose client has a signal. */
   token?: string;
+  /** Set once that signal has aborted. */
+  isAborted?: true;
 }
 
 /** @internal A call in flight. */
