@@ -89,6 +89,7 @@ describe('the steps of CI', () => {
     expect(steps.flatMap(({ name, missing }) => (missing === undefined ? [] : name))).toEqual([
       'example: cluster',
       'example: operations',
+      'example: rolling-upgrade',
       'benchmark: cluster',
     ]);
     expect(names).toEqual(

@@ -7,6 +7,7 @@ import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import type { ProcessWorld } from 'troupe/sim';
+import { expect } from 'vitest';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: each version has its own state.
@@ -38,6 +39,12 @@ export type Program = Readonly<Record<number, Code>>;
 export const ONE: Program = { 1: V1 };
 export const BOTH: Program = { 1: V1, 2: V2 };
 export const TWO: Program = { 2: V2 };
+
+export const NOT_YET = { code: 'TROUPE_VERSION_NOT_YET', kind: 'unavailable' };
+export const missing = (needed: number) => ({
+  code: 'TROUPE_VERSION_MISSING',
+  message: expect.stringContaining(`needs version ${needed}`),
+});
 
 export type Setup = readonly [kind: 'table' | 'machine', engine: 'raft' | 'paxos' | 'pbft' | 'parties' | 'broadcast'];
 export const SETUPS: readonly Setup[] = [
@@ -178,7 +185,8 @@ export function simulateBank(
 ) {
   const members = replicas(deployment.isLocal ? ['a'] : membersOf(setup), mainOf(setup, program, deployment));
   const idle = async () => ({ system: await createSystem({ defaults: '0.4' }) }) as Bank;
-  return simulateProcesses({ processes: { ...members, ...replicas(others, idle) } }, async (world) => {
+  const nodeApis = setup[1] === 'parties' ? 'simulate' : 'reject';
+  return simulateProcesses({ processes: { ...members, ...replicas(others, idle) }, nodeApis }, async (world) => {
     await allUp(world);
     await scenario(toolsOf(world as World, setup, deployment));
   });

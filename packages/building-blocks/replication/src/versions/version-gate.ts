@@ -1,13 +1,15 @@
 /** Keeps a call that needs a later version out of the log, where members with the earlier code would meet it. */
 import { TroupeError } from '@troupe/protocol';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT, withinLimits } from '@troupe/service-kit';
-import { plainCopy } from '@troupe/state-machine';
+import { plainCopy, plainSize } from '@troupe/state-machine';
 import { mustHaveVersion, notYet, type Versions } from '@troupe/state-machine/internal';
 import { answersIn, type Reports } from './version-report.ts';
 import { POLL_MILLISECONDS, stoppedIn, type VersionSurvey } from './version-survey.ts';
 
 /** The handle's own way to send a call. It rejects one that is cancelled or closed, with the protocol's error. */
 type Send<Call, Options, Result> = (call: Call, options: Options) => Promise<Result>;
+
+const COPIED_BYTES_MAX = 64 << 20;
 
 /** @internal */
 export class VersionGate {
@@ -61,8 +63,7 @@ export class VersionGate {
     const { host } = lifetime;
     if (options !== undefined) checkRequestOptions('a call', options, Object.keys(options ?? {}));
     const { timeout = TIMEOUT_DEFAULT, signal } = options ?? {};
-    const copied = plainCopy(call);
-    if (copied === null) return await send(call, options);
+    const copy = copyOf(call);
     const deadline = host.now() + timeout;
     const timedOut = new TroupeError(
       'TROUPE_VERSION_NOT_YET',
@@ -71,7 +72,6 @@ export class VersionGate {
     this.#held++;
     const reports = await withinLimits(host, timeout, signal, this.#learn, () => timedOut).catch(() => undefined);
     this.#held--;
-    const copy = copied.copy as Call;
     const { running } = this.#survey;
     if (lifetime.isClosed || signal?.aborted || this.#admits(copy, isWrite, running ?? 0))
       return await send(copy, { ...options, timeout: Math.max(0, deadline - host.now()) });
@@ -95,4 +95,11 @@ export class VersionGate {
     this.#learning ??= untilKnown().finally(() => (this.#learning = undefined));
     return this.#learning;
   };
+}
+
+/** The handle itself rejects or encodes a call that is too large, or that is not plain data. */
+function copyOf<Call>(call: Call): Call {
+  const bytes = plainSize(call, COPIED_BYTES_MAX) ?? Number.POSITIVE_INFINITY;
+  const copied = bytes > COPIED_BYTES_MAX ? null : plainCopy(call);
+  return copied === null ? call : (copied.copy as Call);
 }

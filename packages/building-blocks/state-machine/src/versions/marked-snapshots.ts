@@ -20,6 +20,7 @@ export interface Marking<State, Inner> {
   readonly isPaged?: boolean;
 }
 
+/** Returns snapshot methods that write and read the mark. */
 export function markedSnapshots<State, Inner>(marking: Marking<State, Inner>): Required<Snapshots<State>> {
   const { snapshotsOf, split, unite } = marking;
   const marked = <Part>(write: (machine: Snapshots<Inner>, inner: Inner) => Generator<void, readonly Part[], void>) =>

@@ -1,0 +1,75 @@
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { hasNatsServer, startNats } from '@troupe/nats/testing';
+import { generateKeys } from 'troupe/pbft';
+import { expect, it, onTestFailed, vi } from 'vitest';
+import { testDirectory } from '../directories.ts';
+import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { ROOT } from './fixtures/troupe.ts';
+
+/** Release 0.6, the last one without versions. */
+const RELEASE = 'e0674d57';
+const processes = ['a', 'b', 'c', 'd'];
+const onAllEngines = (value: unknown) => Array(4).fill(value);
+
+it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
+  'replication: a machine keeps its version beside a member of 0.6, which cannot return after the switch (needs nats-server and Git)',
+  { tags: 'full', timeout: 600_000 },
+  async () => {
+    using release = checkOut(RELEASE, 'packages', 'package.json');
+    await using broker = await startNats();
+    using children = new DisposableStack();
+    const shared = {
+      servers: broker.urls,
+      processes,
+      directory: testDirectory(),
+      keys: generateKeys({ nodes: processes }),
+    };
+    const running = new Map<string, ChildProcess>();
+    let log = '';
+    onTestFailed(() => console.error(log));
+
+    async function call(name: string, message: object): Promise<unknown[]> {
+      const child = running.get(name) as ChildProcess;
+      child.send(message);
+      const exit = new AbortController();
+      child.removeAllListeners('close').once('close', () => exit.abort());
+      return (await once(child, 'message', exit))[0];
+    }
+    async function deploy(name: string, root: string, version: 1 | 2): Promise<void> {
+      if (running.has(name)) await call(name, ['stop']);
+      running.get(name)?.kill('SIGKILL');
+      const program = join(root, 'test/compatibility/fixtures/versioned-member.ts');
+      const child = fork(program, [`${version}`], { cwd: root, execArgv: [], silent: true, serialization: 'advanced' });
+      children.defer(() => child.kill('SIGKILL'));
+      for (const stream of [child.stdout, child.stderr]) stream?.on('data', (text) => (log += text));
+      running.set(name, child);
+      await call(name, { ...shared, name });
+    }
+
+    // The founders differ, so the group starts at version 1.
+    await Promise.all(processes.map((name) => (name === 'd' ? deploy(name, release.path, 1) : deploy(name, ROOT, 2))));
+    expect(await call('a', ['add'])).toEqual(onAllEngines(1));
+    expect(await call('d', ['add'])).toEqual(onAllEngines(2));
+    expect(await call('a', ['upgrade', ['d']])).toEqual(onAllEngines('TROUPE_SERVICE_FEATURE_UNAVAILABLE'));
+    await deploy('d', ROOT, 2);
+    await deploy('d', release.path, 1);
+    expect(await call('d', ['add'])).toEqual(onAllEngines(3));
+    await deploy('d', ROOT, 2);
+    const upgrade = async () => expect(await call('a', ['upgrade', []])).toEqual(onAllEngines(2));
+    await vi.waitFor(upgrade, { timeout: 120_000, interval: 1_000 });
+    expect(await call('d', ['add'])).toEqual(onAllEngines(113));
+    expect(log).not.toMatch(/deterministic|differs|other results/);
+
+    await deploy('d', release.path, 1);
+    const rejections = {
+      Raft: 'SNAPSHOT_MALFORMED',
+      Paxos: 'SNAPSHOT_MALFORMED',
+      Pbft: 'OTHER_MACHINE',
+      Broadcast: 'format 3',
+    };
+    for (const [group, reason] of Object.entries(rejections))
+      await vi.waitFor(() => expect(log).toMatch(new RegExp(`${group}/d.*${reason}`)), { timeout: 30_000 });
+  },
+);
