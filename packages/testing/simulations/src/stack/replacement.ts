@@ -22,6 +22,8 @@ const PAUSE_MAX = 400;
 const INTERRUPTION_TICKS = 600;
 const INVITATION_TICKS = 6_000;
 const DISK_TICKS = [0, 0, 5, 20];
+/** A disk that stayed slower than the load would rightly keep its member from catching up. */
+const SLOW_DISK_TICKS = 20_000;
 
 class ReplacementRun extends Run {
   override readonly crashesOnReply = false;
@@ -152,8 +154,10 @@ async function replace(world: World, run: ReplacementRun, member: string): Promi
     world.kill(process, { powerLoss: true });
   }
   await world.start(process);
-  await untilHealthy(world, world.choose('ask any process', 2) === 1 ? world.processes : [process]);
+  const healthy = untilHealthy(world, world.choose('ask any process', 2) === 1 ? world.processes : [process]);
+  await Promise.race([healthy, world.sleep(SLOW_DISK_TICKS)]);
   disk.slow(0);
+  await healthy;
 }
 
 /** Calls `replaceMember` in another process, and returns while that call waits for the member's process. */
