@@ -37,10 +37,10 @@ export const prefixesAlone = (node: string, index: number): IdentityPrefixes => 
 });
 
 /** Returns the prefixes of a node in a cluster. */
-export const prefixesInCluster = (node: string, process: string): IdentityPrefixes => ({
+export const prefixesInCluster = (node: string, owner: string): IdentityPrefixes => ({
   node,
-  named: `${process}/`,
-  unnamed: `${process}/${node}/`,
+  named: `${owner}/`,
+  unnamed: `${owner}/${node}/`,
 });
 
 export function identityWith(
@@ -82,11 +82,11 @@ export class RouteeIdentities implements KernelListener {
     const { remote } = this.kernel.nodes;
     const all = refs.map((ref) => {
       const usual = identityWith(this.usualPrefixes(ref.nodeIndex), ref);
-      return { usual, identity: this.restoredIdentity(ref) ?? usual, process: remote?.processOf(ref.nodeIndex) };
+      return { usual, identity: this.restoredIdentity(ref) ?? usual, owner: remote?.processOf(ref.nodeIndex) };
     });
     const byIdentity = Map.groupBy(all, ({ identity }) => identity);
-    return all.map(({ usual, identity, process }) =>
-      byIdentity.get(identity)?.some((other) => other.process !== process) ? usual : identity,
+    return all.map(({ usual, identity, owner }) =>
+      byIdentity.get(identity)?.some((other) => other.owner !== owner) ? usual : identity,
     );
   }
 
@@ -131,9 +131,9 @@ export class RouteeIdentities implements KernelListener {
   private usualPrefixes(index: number): IdentityPrefixes {
     const { nodes } = this.kernel;
     const name = nodes.nameOf(index);
-    const process = nodes.remote?.processOf(index);
-    if (process === undefined) return prefixesAlone(name, index);
+    const owner = nodes.remote?.processOf(index);
+    if (owner === undefined) return prefixesAlone(name, index);
     // The name of a node of another process begins with that of the process.
-    return prefixesInCluster(nodes.isRemote(index) ? name.slice(process.length + 1) : name, process);
+    return prefixesInCluster(nodes.isRemote(index) ? name.slice(owner.length + 1) : name, owner);
   }
 }
