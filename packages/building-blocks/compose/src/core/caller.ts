@@ -14,7 +14,7 @@ import { failed, type HandlerReply, timedOut } from './outcome.ts';
 import { deferPartRequest } from './parts.ts';
 import { answerReaction, leaseEnd, onReactionStarted, TASKS_MAX } from './reactions.ts';
 import { cancelRound, endSend, removeRound, startRound } from './rounds.ts';
-import type { Action, Answers, CallCause, Cause, MemberState, Round, Step, Task } from './state.ts';
+import type { Action, Answers, CallCause, Cause, MemberState, Round, Step, Task, Wait } from './state.ts';
 import { pack } from './table/values.ts';
 import { countTested, withRejected } from './tested-quorum.ts';
 import { reportUnawaited } from './unawaited.ts';
@@ -135,14 +135,17 @@ export function onCancel(step: Step, id: RequestId | null, key: unknown): void {
 
 /**
  * Ends the generator of an aborted request if it waits in `until`, where it would take what a later caller should get.
- * Programs rely on other work to finish, and on all of it if it has written and has no timeout.
+ * Programs rely on other work to finish. A generator that may hold a lock ends only in a wait that its timeout could end.
  */
 function endAborted(step: Step, task: Task): void {
   const { state, program } = step;
-  // A part's request has no token, and is aborted only if the client's has a timeout.
-  const isLimited = task.timeout !== Infinity || task.token === undefined;
-  if (!isLimited && task.history.some((action) => mayHaveWritten(program, action))) return;
   const rounds = roundsOf(state, task);
+  const endsByItself = ({ timeout, kind, part }: Wait): boolean =>
+    timeout < task.timeout || (timeout === Infinity && kind !== 'until' && part === undefined);
+  const willContinue = task.timeout === Infinity || rounds.some(([, { wait }]) => endsByItself(wait));
+  // A part's request has no token, and the generator that called it may have written.
+  const isPart = task.token === undefined;
+  if (willContinue && (isPart || task.history.some((action) => mayHaveWritten(program, action)))) return;
   if (rounds.some(([sequence]) => state.conditions?.has(sequence))) {
     cancelRound(step, task, task.round);
     return endTask(step, task, timedOut(task.handler, step.now - task.startedAt, []));
