@@ -65,6 +65,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'pbft-parties': 4,
   queue: 20,
   raft: 40,
+  rollout: 16,
   saga: 200,
   snapshot: 200,
   'three-phase-commit': 500,
@@ -91,7 +92,7 @@ export const MEMORY: Readonly<Record<string, number>> = { 'model:workflow-crashe
 
 /** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
 export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
-  /:|^(deployment|durable|entity|model|pbft-parties|queue|workflow)$/.test(name),
+  /:|^(deployment|durable|entity|model|pbft-parties|queue|rollout|workflow)$/.test(name),
 );
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */

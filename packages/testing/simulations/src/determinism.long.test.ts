@@ -8,6 +8,7 @@ const FEWER_SEEDS: Readonly<Record<string, number>> = {
   deployment: 51,
   model: 51,
   replacement: 51,
+  rollout: 51,
   stack: 51,
   standalone: 51,
 };

@@ -44,6 +44,7 @@ export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule
   queue: () => checkingLog(import('@troupe/queue/sim')),
   raft: () => import('@troupe/raft/sim'),
   replacement: () => import('./stack/replacement.ts'),
+  rollout: () => import('./rollout/rollout.ts'),
   saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
   stack: () => import('./stack/stack.ts'),
