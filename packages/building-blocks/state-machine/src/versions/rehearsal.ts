@@ -22,7 +22,7 @@ export function* rehearse<State>(versions: Versions<State>, snapshots: Snapshots
     // A machine may keep and mutate the bytes that it restores.
     const copy = yield* restoreInTurns(snapshots, new Uint8Array(data));
     yield 'pause';
-    applySwitch(versions, copy, { to: versions.latest });
+    applySwitch(versions, copy, { to: versions.latest }, true);
     yield 'pause';
     return yield* bytesOf(snapshots, copy);
   }
