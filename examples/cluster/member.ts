@@ -11,7 +11,7 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: '0.4',
+  defaults: 'recommended',
   cluster: nats({ servers, name: 'example', process: name }),
   logLevel: 'error',
 });

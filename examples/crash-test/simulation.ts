@@ -6,7 +6,7 @@ const api: ProcessMain<unknown, unknown> = ({ load }) => load(new URL('./service
 
 export default defineProcessSimulation({
   name: 'crash-test',
-  defaults: '0.4',
+  defaults: 'recommended',
   processes: { db, api },
   faults: { broker: NO_BROKER_FAULTS },
   observed: () => ({ acknowledged: 0, deposits: 0, balance: 0 }),

@@ -14,7 +14,7 @@ interface Observed {
 function counting(kind: 'count' | 'countByHand'): ActorSimulation<Observed> {
   return defineActorSimulation<Observed>({
     name: 'lost-update',
-    options: { defaults: '0.4' },
+    options: { defaults: 'recommended' },
     nodes: 2,
     observed: () => ({ inTheBook: 0 }),
     run: async (system, world) => {

@@ -25,7 +25,7 @@ const { servers, cluster, name, directory, backups } = JSON.parse(process.argv[2
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: '0.4',
+  defaults: 'recommended',
   cluster: nats({ servers, name: cluster, process: name, peerTimeout: 3_000, evictAfter: 3_000 }),
   logLevel: 'fatal',
 });

@@ -30,7 +30,12 @@ it.skipIf(!hasNatsServer())('runs across three processes, of which one stays dow
 
   await Promise.all(['a', 'b', 'c'].map(launch));
   const cluster = nats({ servers, name: 'register', process: 'client' });
-  await using system = await createSystem({ defaults: '0.4', cluster, logLevel: 'fatal', handleSigterm: false });
+  await using system = await createSystem({
+    defaults: 'recommended',
+    cluster,
+    logLevel: 'fatal',
+    handleSigterm: false,
+  });
   using register = await vi.waitFor(() => Register.attach(system), patiently);
   await expect(Other.attach(system, { name: 'Register' })).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
   await register.request({ kind: 'write', value: 'red' }, { member: 'c', ...patiently });

@@ -9,7 +9,7 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: '0.4',
+  defaults: 'recommended',
   cluster: nats({ servers, name: 'register', process: name }),
   logLevel: 'error',
 });

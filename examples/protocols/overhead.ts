@@ -15,5 +15,8 @@ async function start(...options: Parameters<typeof Register.start>): Promise<{ a
   return { ask: { write, read } };
 }
 
-export const core = defineBenchmark({ ...benchmark({ name: Register.name, start }, REGISTER), defaults: '0.4' });
+export const core = defineBenchmark({
+  ...benchmark({ name: Register.name, start }, REGISTER),
+  defaults: 'recommended',
+});
 export const layer = benchmark(Abd, REGISTER);

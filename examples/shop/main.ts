@@ -28,7 +28,12 @@ process.once('SIGTERM', () => process.exit(143));
 
 const mail = new MailServer();
 // Logging is off because this program causes the failures, and reports them itself.
-await using system = await createSystem({ defaults: '0.4', nodes: NODES, logLevel: 'fatal', handleSigterm: false });
+await using system = await createSystem({
+  defaults: 'recommended',
+  nodes: NODES,
+  logLevel: 'fatal',
+  handleSigterm: false,
+});
 await using shop = await openShop(system, { directory: directory.path, products, mailUrl: await mail.listen() });
 
 const alerts: string[] = [];

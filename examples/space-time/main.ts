@@ -17,7 +17,13 @@ import { Delivered, Station } from './station.ts';
 
 const NODES = ['n1', 'n2', 'n3'];
 
-await using system = await createSystem({ defaults: '0.4', nodes: 3, clock: 'vector', trace: true, logLevel: 'fatal' });
+await using system = await createSystem({
+  defaults: 'recommended',
+  nodes: 3,
+  clock: 'vector',
+  trace: true,
+  logLevel: 'fatal',
+});
 const ring = await Promise.all(
   NODES.map((node) => system.spawn(Station, undefined, { node, name: `station-${node}` })),
 );

@@ -19,7 +19,7 @@ const RELEASES = { 1: release(first.start), 2: release(second.start) };
 
 export default defineProcessSimulation({
   name: 'webhooks-deployment',
-  defaults: '0.4',
+  defaults: 'recommended',
   observed: () => ({
     receiver: new Receiver(),
     accepted: [] as string[],

@@ -35,7 +35,12 @@ test.skipIf(!hasPostgres)(
     let original: { reply: { count: number; cursor: string }; kept: unknown } | undefined;
 
     for (const [stop, store] of stores.entries()) {
-      await using system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'fatal', askTimeout: 60_000 });
+      await using system = await createSystem({
+        defaults: 'recommended',
+        nodes: 2,
+        logLevel: 'fatal',
+        askTimeout: 60_000,
+      });
       await using app = await start(system, { ...SERVICE, ...store });
       const [acme, audit] = [system.entity(Subscription, 'acme'), system.entity(Audit, 'acme')];
       if (stop === 0) {

@@ -6,7 +6,7 @@ import { startService } from './service.ts';
 
 const simulation = defineProcessSimulation({
   name: 'webhooks',
-  defaults: '0.4',
+  defaults: 'recommended',
   observed: () => ({ accepted: [] as string[], receiver: new Receiver() }),
   processes: { api: () => startService() },
   faults: { processes: { gapMax: 1_500, lengthMax: 1_000 }, broker: NO_BROKER_FAULTS },

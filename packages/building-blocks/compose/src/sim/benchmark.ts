@@ -19,7 +19,7 @@ interface Subject extends MeasuredCalls {
 
 /**
  * Creates a benchmark of the workload's first handler, for `troupe bench`. PBFT gets four members and new keys. The
- * payloads are the workload's, whatever `--payload` is. The system has `defaults: '0.4'`, unless the service has a
+ * payloads are the workload's, whatever `--payload` is. The system has `defaults: 'recommended'`, unless the service has a
  * hand-written `start`, which may depend on the earlier defaults.
  *
  * @param service the result of `defineProtocol` or `defineReplicated`

@@ -7,7 +7,7 @@ export function reportSharedGlobals({ caveats }: Evidence): () => void {
   return () => {
     const added = Object.keys(globalThis).filter((name) => !before.has(name));
     if (added.length === 0) return;
-    const advice = "To separate them, use load and set defaults: '0.4' in the simulation";
+    const advice = "To separate them, use load and set defaults: 'recommended' in the simulation";
     countIn(caveats, `Warning: these globals are shared and survive every kill: ${added.join(', ')}. ${advice}.`);
   };
 }
