@@ -35,7 +35,7 @@ describe('a query for changes that have been dropped', () => {
 });
 
 describe('the history of changes', () => {
-  it('is complete although a wrapping machine takes revisions, also after a restore', () => {
+  it('is complete although a wrapping machine takes revisions', () => {
     const machine = keyValue();
     const state = machine.create();
     for (const key of ['a', 'b', 'c']) {
@@ -43,10 +43,27 @@ describe('the history of changes', () => {
       machine.apply(state, { kind: 'put', key, value: 0 }, { index: 1 as LogIndex, time: 0 as Ticks });
     }
     const changes = [3, 6, 9].map((revision) => ({ revision }));
-    for (const each of [state, machine.restore(machine.snapshot(state))]) {
-      expect(machine.query(each, { kind: 'changes', after: 0 })).toMatchObject({ changes });
-      expect(machine.query(each, { kind: 'changes', after: 4 })).toMatchObject({ changes: changes.slice(1) });
-    }
+    expect(machine.query(state, { kind: 'changes', after: 0 })).toMatchObject({ changes });
+    expect(machine.query(state, { kind: 'changes', after: 4 })).toMatchObject({ changes: changes.slice(1) });
+  });
+
+  it('gives the snapshots and answers of release 0.6, which drops it at each revision that a wrapper takes', () => {
+    const steps = fc.array(fc.record({ gap: fc.constantFrom(0, 0, 1, 3), size: fc.nat(400) }), { maxLength: 30 });
+    fc.assert(
+      fc.property(steps, (all) => {
+        const machine = keyValue({ changesMax: 6, changesBytesMax: 400 });
+        const [state, former] = [machine.create(), machine.create()];
+        for (const { gap, size } of all) {
+          state.revision = former.revision += gap;
+          if (gap > 0) former.changes.skipTo(former.revision);
+          const put = { kind: 'put', key: 'a', value: 'x'.repeat(size > 350 ? size : 1) } as const;
+          for (const each of [state, former]) machine.apply(each, put, { index: 1 as LogIndex, time: 0 as Ticks });
+          expect(machine.snapshot(state)).toEqual(machine.snapshot(former));
+          const query = { kind: 'changes', after: former.changes.forgotten, fingerprints: [] } as const;
+          expect(machine.query(state, query)).toEqual(machine.query(former, query));
+        }
+      }),
+    );
   });
 
   it('is read in answers of at most 4 MiB', () => {

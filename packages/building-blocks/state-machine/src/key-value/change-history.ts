@@ -70,6 +70,19 @@ export class ChangeHistory<C extends Change> {
     for (let next = this.#first + skipped; next < this.#first + this.count; next++) yield this.changeAt(next);
   }
 
+  /**
+   * Returns the revision after which the kept changes have no gap. A snapshot has only those changes, because release 0.6
+   * keeps no others, and members compare their snapshots. Whether a member has earlier ones depends on its last restore.
+   */
+  consecutiveAfter(): number {
+    const { count } = this;
+    if (!this.#hasGaps || count === 0) return this.forgotten;
+    const revisionAt = (index: number): number => this.changeAt(this.#first + index).revision;
+    const end = revisionAt(count - 1) + 1;
+    const start = firstIndexWhere(count, (index) => end - revisionAt(index) === count - index);
+    return revisionAt(start) - 1;
+  }
+
   /** Whether a change after `revision` to a key that `matches` has been dropped, or may have been. */
   mayHaveDropped(revision: number, matches: (key: string) => boolean): boolean {
     // With gaps between revisions, fewer changes have been dropped.

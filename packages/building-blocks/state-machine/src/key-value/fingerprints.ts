@@ -16,8 +16,12 @@ const cache = new WeakMap<Change, number>();
 /** Returns the fingerprints of the last changes up to `revision` that the store still has, newest first. */
 export function fingerprintsAt({ changes }: KeyValueState, revision: number): number[] {
   const fingerprints: number[] = [];
+  let previous = 0;
   for (const change of changes.after(revision - CHANGES_MAX)) {
     if (change.revision > revision) break;
+    // A restored member lacks the changes before a gap, and PBFT needs equal answers.
+    if (change.revision !== previous + 1) fingerprints.length = 0;
+    previous = change.revision;
     fingerprints.unshift(fingerprintOf(change));
   }
   return fingerprints;

@@ -53,8 +53,8 @@ export function* snapshotOf(state: KeyValueState, writer: PageWriter): Generator
     state.leases.granted,
     state.leases.all().map(({ id, ticks, expiresAt }): LeaseRow => [id, ticks, expiresAt]),
   ];
-  const { forgotten } = state.changes;
-  const changes = Array.from(changesAfter(state, 0), rowOf);
+  const forgotten = state.changes.consecutiveAfter();
+  const changes = Array.from(changesAfter(state, forgotten), rowOf);
   const batches = state.batches?.filter(([, last]) => last > forgotten);
   const copy = { revision, gone: new Map<string, StoredEntry>(), cursor: '' };
   copies.push(copy);

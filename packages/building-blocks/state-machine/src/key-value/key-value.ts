@@ -221,10 +221,11 @@ function changes(
   { answerMax }: KeyValueLimits,
 ): KeyValueAnswer {
   const isInRange = (key: string): boolean => key >= from && (to === undefined || key < to);
-  if (state.changes.mayHaveDropped(after, isInRange)) return { kind: 'compacted', oldest: state.changes.forgotten };
+  if (state.changes.mayHaveDropped(after, isInRange))
+    return { kind: 'compacted', oldest: state.changes.consecutiveAfter() };
   if (after > state.revision) return { kind: 'changes', changes: [], after, revision: state.revision };
   if (fingerprints !== undefined && hasOtherHistory(state, after, fingerprints))
-    return { kind: 'compacted', oldest: state.changes.forgotten, isReplaced: true };
+    return { kind: 'compacted', oldest: state.changes.consecutiveAfter(), isReplaced: true };
   const found: KeyValueChange[] = [];
   const joined: number[] = [];
   const upTo = (last: number): ChangesAnswer => ({
