@@ -13,7 +13,13 @@ import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 // biome-ignore lint/suspicious/noExplicitAny: each version has its own state.
 type Any = any;
 type Handlers = Record<string, (state: Any, payload: Any) => unknown>;
-export type Code = { init: () => Any; on: Handlers; reads: Handlers; migrate?: (old: Any) => Any };
+export type Code = {
+  init: () => Any;
+  on: Handlers;
+  reads: Handlers;
+  migrate?: (old: Any) => Any;
+  snapshot?: (state: Any) => Uint8Array;
+};
 
 const all = (state: Any) => state;
 export const V1: Code = {
@@ -72,13 +78,13 @@ function tableOf(program: Program) {
 
 function machineOf(program: Program) {
   let previous: Any;
-  for (const [number, { init, on, reads, migrate }] of Object.entries(program)) {
+  for (const [number, { init, on, reads, migrate, snapshot = raft.plainToBytes }] of Object.entries(program)) {
     const version = Number(number);
     const machine: raft.StateMachine<Any, Any, Any, unknown, unknown> = {
       create: init,
       apply: (state, { handler, payload }) => (handler in on ? on[handler]?.(state, payload) : 'removed'),
       query: (state, { handler }) => reads[handler]?.(state, undefined),
-      snapshot: raft.plainToBytes,
+      snapshot,
       restore: raft.plainFromBytes,
     };
     const older = { ...program[version - 1]?.on, ...program[version - 1]?.reads };

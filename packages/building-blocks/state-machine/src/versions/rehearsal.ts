@@ -5,7 +5,7 @@ import { applySwitch, type Versions } from './versions.ts';
 const COMPARED_BYTES_PER_STEP = 1 << 18;
 
 /** A step that yields 'pause' asks for some milliseconds before the next, so that a `migrate` that reads the clock differs. */
-export type Rehearsal = Generator<void | 'pause', void, void>;
+export type Rehearsal<Result = void> = Generator<void | 'pause', Result, void>;
 
 /** Serializes a state as it is at the first step. */
 export function* bytesOf<State>(snapshots: Snapshots<State>, state: State): Generator<void, Uint8Array, void> {
@@ -15,21 +15,27 @@ export function* bytesOf<State>(snapshots: Snapshots<State>, state: State): Gene
 /**
  * Migrates a snapshot twice, and restores the result. Only `migrate` itself takes one long step.
  *
+ * @returns the migrated state, and what its snapshot restores
  * @throws an error that describes what is wrong
  */
-export function* rehearse<State>(versions: Versions<State>, snapshots: Snapshots<State>, data: Uint8Array): Rehearsal {
-  function* migrateCopy(): Generator<void | 'pause', Uint8Array, void> {
+export function* rehearse<State>(
+  versions: Versions<State>,
+  snapshots: Snapshots<State>,
+  data: Uint8Array,
+): Rehearsal<{ migrated: State; restored: State }> {
+  function* migrateCopy(): Rehearsal<State> {
     // A machine may keep and mutate the bytes that it restores.
     const copy = yield* restoreInTurns(snapshots, new Uint8Array(data));
     yield 'pause';
     applySwitch(versions, copy, { to: versions.latest }, true);
     yield 'pause';
-    return yield* bytesOf(snapshots, copy);
+    return copy;
   }
-  const first = yield* migrateCopy();
-  if (!(yield* areEqual(first, yield* migrateCopy())))
+  const first = yield* bytesOf(snapshots, yield* migrateCopy());
+  const migrated = yield* migrateCopy();
+  if (!(yield* areEqual(first, yield* bytesOf(snapshots, migrated))))
     throw new Error('migrate gave two different states for one input. It must not use the clock or random numbers');
-  yield* restoreInTurns(snapshots, first);
+  return { migrated, restored: yield* restoreInTurns(snapshots, first) };
 }
 
 export function* areEqual(one: Uint8Array, other: Uint8Array): Generator<void, boolean, void> {
