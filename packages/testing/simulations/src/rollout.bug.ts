@@ -15,7 +15,7 @@ export const bugs: readonly MutationBug[] = [
   }),
   mutationBug('replay-with-new-code', 'a command from before the switch runs with the latest code', {
     'compose/src/core/table/calls.ts': ['const code = «table.chain[version]»', 'table.chain.at(-1)'],
-    'state-machine/src/versions/versioned.ts': ['applies[«indexOf(state.version)»]', 'applies.length - 1'],
+    'state-machine/src/versions/versioned.ts': ['appliers[«state.version»]', 'range.latest'],
   }),
   mutationBug('repeated-switch', 'a repeated switch resets the state', {
     [VERSIONS]: [
