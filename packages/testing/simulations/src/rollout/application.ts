@@ -67,19 +67,32 @@ export type World = ProcessWorld<Record<string, Application>, Run>;
 export const main: ProcessMain<Application, Run> = async ({ name, observed: run, sleep }) => {
   const program = run.programs.get(name) as Program;
   observeCommands(name, run.reference);
-  const cluster = !run.hasRoster && { cluster: nats({ servers: 'nats://127.0.0.1', name: 'rollout', process: name }) };
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline', ...cluster });
-  for (; ; await sleep(200)) {
-    try {
-      const bank = await open(system, program, name === OLD_CLIENT ? 'attach' : 'start', optionsOf(run, name));
-      return { system, program, bank };
-    } catch (error) {
-      if (isFault(error)) continue;
-      run.onVersionMissing(name, program, error);
-      return { system, program, bank: undefined };
-    }
+  const system = await despiteFaults(sleep, () => createSystem(systemOptionsOf(run, name)));
+  try {
+    const method = name === OLD_CLIENT ? 'attach' : 'start';
+    const bank = await despiteFaults(sleep, () => open(system, program, method, optionsOf(run, name)));
+    return { system, program, bank };
+  } catch (error) {
+    run.onVersionMissing(name, program, error);
+    return { system, program, bank: undefined };
   }
 };
+
+/** Repeats a step of the start while the broker or other processes are unreachable. */
+async function despiteFaults<T>(sleep: (ticks: number) => Promise<void>, step: () => Promise<T>): Promise<T> {
+  for (; ; await sleep(200)) {
+    try {
+      return await step();
+    } catch (error) {
+      if (!isFault(error)) throw error;
+    }
+  }
+}
+
+function systemOptionsOf({ hasRoster }: Run, name: string): Parameters<typeof createSystem>[0] {
+  const cluster = !hasRoster && { cluster: nats({ servers: 'nats://127.0.0.1', name: 'rollout', process: name }) };
+  return { defaults: '0.4', nodes: 'inline', ...cluster };
+}
 
 function optionsOf({ engine, members, hasRoster }: Run, name: string): object {
   const group = { name: GROUP, ...(engine === 'pbft' && { authentication: 'mac' }) };

@@ -27,8 +27,6 @@ export class Reference {
   readonly #applied = new Map<number, number>();
   readonly #rejected = new Set<number>();
   readonly #attempts = new Set<Attempt>();
-  /** A party's consent outlasts its call. */
-  readonly #consents: Attempt[] = [];
 
   /** @param consentsNeeded how many processes must call `upgrade` for a switch */
   constructor(version: number, consentsNeeded: number) {
@@ -54,13 +52,12 @@ export class Reference {
 
   onUpgradeBegun(attempt: Attempt): void {
     this.#attempts.add(attempt);
-    this.#consents.push(attempt);
   }
 
   /** The error of the call has promised that nothing has changed. */
   onUpgradeRejected(attempt: Attempt): void {
     this.#attempts.delete(attempt);
-    if (this.version > this.possible) this.fail(`the group runs version ${this.version}, but upgrade had no effect`);
+    if (!this.#isAllowed(this.version)) this.fail(`the group runs version ${this.version}, but upgrade had no effect`);
   }
 
   onUpgraded({ to }: Attempt, running: number): void {
@@ -119,13 +116,17 @@ export class Reference {
   /** A member runs a version. */
   onRunning(version: number): void {
     if (version <= this.version) return;
-    const consenting = new Set(this.#consents.filter(({ to }) => to >= version).map(({ process }) => process));
-    if (version > this.possible || consenting.size < this.#consentsNeeded)
-      this.fail(`version ${version} runs, but upgrade was not called for it`);
+    if (!this.#isAllowed(version)) this.fail(`version ${version} runs, but upgrade was not called for it`);
     while (this.version < version) {
       this.#state = migrate(++this.version, this.#state);
       this.#record();
     }
+  }
+
+  /** Whether enough processes have made a call of `upgrade` that may have had an effect. */
+  #isAllowed(version: number): boolean {
+    const callers = [...this.#attempts].filter(({ to }) => to >= version).map(({ process }) => process);
+    return version === this.#founded || new Set(callers).size >= this.#consentsNeeded;
   }
 
   #record(): number {
