@@ -101,12 +101,13 @@ const SETTINGS: Record<string, object> = { pbft: { pbft: { checkpointInterval: 1
 let definitions = 0;
 
 /** Every program has its own module, with a definition of the same name. */
-export function serviceOf([kind, engine]: Setup, program: Program) {
+export function serviceOf([kind, engine]: Setup, program: Program, settings?: object) {
   const meta = { url: `${import.meta.url}?${definitions++}` };
   const protocol = engine === 'parties' ? 'pbft' : engine;
+  settings ??= SETTINGS[protocol];
   if (kind === 'table' || engine === 'broadcast')
-    return defineReplicated(meta, 'Bank', tableOf(program), protocol, SETTINGS[protocol] as never) as Any;
-  const machine = (DEFINE[engine] as Any)(meta, 'Bank', machineOf(program), SETTINGS[protocol]);
+    return defineReplicated(meta, 'Bank', tableOf(program), protocol, settings as never) as Any;
+  const machine = (DEFINE[engine] as Any)(meta, 'Bank', machineOf(program), settings);
   const open = (method: 'start' | 'attach') => (system: System, options: object) =>
     (PROTOCOLS[engine][method] as Any)(system, { ...options, machine });
   return { start: open('start'), attach: open('attach') };
@@ -126,11 +127,13 @@ export interface Deployment {
   /** Replaces options of `start`. */
   readonly options?: object;
   readonly attaches?: boolean;
+  /** Replaces the settings of the definition. */
+  readonly settings?: object;
 }
 
-export function mainOf(setup: Setup, program: Program, { isLocal, options, attaches }: Deployment = {}) {
+export function mainOf(setup: Setup, program: Program, { isLocal, options, attaches, settings }: Deployment = {}) {
   const [kind, engine] = setup;
-  const service = serviceOf(setup, program);
+  const service = serviceOf(setup, program, settings);
   const members = membersOf(setup);
   return async ({ name }: { name: string }): Promise<Bank> => {
     const hasCluster = !isLocal && engine !== 'parties';
