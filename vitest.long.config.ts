@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { testConfig } from './scripts/test-config.ts';
-import { listTests } from './scripts/test-tiers.ts';
+import { testConfig } from './scripts/test/config.ts';
+import { listTests } from './scripts/test/tiers.ts';
 import { ROOT } from './scripts/workspace.ts';
 
 const SHORT_SIZES = {

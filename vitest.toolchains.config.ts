@@ -1,6 +1,6 @@
 /** `npm run test:toolchains`: installs Troupe outside the checkout, and runs a program with each supported toolchain. */
 import type { ViteUserConfig } from 'vitest/config';
-import { TAGS } from './scripts/test-config.ts';
+import { TAGS } from './scripts/test/config.ts';
 
 export default {
   test: {

@@ -14,6 +14,6 @@ fc.configureGlobal({
 });
 fc.installGlobalPlugin(fc.interruptAfterTimeLimit(PROPERTY_MAX, { failOnInterrupt: true }));
 
-// `scripts/test-resolver.ts` substitutes this module for fast-check.
+// `scripts/test/resolver.ts` substitutes this module for fast-check.
 export * from 'fast-check';
 export default fc;

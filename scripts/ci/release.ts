@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { readCommitted } from '../hygiene.ts';
+import { readCommitted } from '../verify/hygiene.ts';
 import { ROOT } from '../workspace.ts';
 import { Checkpoint } from './checkpoint.ts';
 import { orUsageError, selectSteps } from './selection.ts';

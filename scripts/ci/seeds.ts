@@ -4,7 +4,7 @@
  */
 import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
-import { load } from '../../packages/testing/simulations/src/runnable.ts';
+import { load } from '../../packages/tools/simulations/src/runnable.ts';
 import { seedsOf } from './simulations.ts';
 
 /** With fewer seeds, repeating one would take too large a share of the time. */

@@ -8,15 +8,15 @@
 import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
 import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim/src/index.ts';
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
-import { bugs as replacementBugs } from '../../packages/testing/simulations/src/replacement.bug.ts';
-import type { ServiceSimulation } from '../../packages/testing/simulations/src/stack/focus.ts';
-import type { ServiceBug } from '../../packages/testing/simulations/src/stack/method.bug.ts';
-import { MISTAKE_CONDITIONS } from '../../packages/testing/simulations/src/stack/mistakes.ts';
-import * as replacement from '../../packages/testing/simulations/src/stack/replacement.ts';
-import * as stack from '../../packages/testing/simulations/src/stack/stack.ts';
-import * as standalone from '../../packages/testing/simulations/src/stack/standalone.ts';
-import { bugs as stackBugs } from '../../packages/testing/simulations/src/stack.bug.ts';
-import { bugs as standaloneBugs } from '../../packages/testing/simulations/src/standalone.bug.ts';
+import { bugs as replacementBugs } from '../../packages/tools/simulations/src/replacement.bug.ts';
+import type { ServiceSimulation } from '../../packages/tools/simulations/src/stack/focus.ts';
+import type { ServiceBug } from '../../packages/tools/simulations/src/stack/method.bug.ts';
+import { MISTAKE_CONDITIONS } from '../../packages/tools/simulations/src/stack/mistakes.ts';
+import * as replacement from '../../packages/tools/simulations/src/stack/replacement.ts';
+import * as stack from '../../packages/tools/simulations/src/stack/stack.ts';
+import * as standalone from '../../packages/tools/simulations/src/stack/standalone.ts';
+import { bugs as stackBugs } from '../../packages/tools/simulations/src/stack.bug.ts';
+import { bugs as standaloneBugs } from '../../packages/tools/simulations/src/standalone.bug.ts';
 import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
 
 const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;

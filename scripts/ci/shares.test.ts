@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { listTests } from '../test-tiers.ts';
+import { listTests } from '../test/tiers.ts';
 import { checkShares, chooseShare, divide, SHARES } from './shares.ts';
 
 const shares = Array.from({ length: SHARES }, (_, index) => index + 1);

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from 'node:child_process';
 import { matchesGlob } from 'node:path';
-import type { Finding } from '../finding.ts';
+import type { Finding } from '../verify/finding.ts';
 import { ROOT } from '../workspace.ts';
 
 /** More shares make each run shorter. */
@@ -12,7 +12,7 @@ export const SHARES = 10;
 
 /** Every run has `troupe sim` on each protocol, and one seed for each injected bug. */
 const SEED_RUNS = [
-  'packages/testing/simulations/**',
+  'packages/tools/simulations/**',
   'packages/*/*/src/sim/**',
   'packages/more-protocols/broadcast/**',
   'packages/tools/cli/src/explore.long.test.ts',
@@ -47,7 +47,7 @@ const DETAILS = [
   'examples/webhooks/{deployment,move}.long.test.ts',
   'examples/{chat,conversation,playground}/browser.long.test.ts',
   'packages/tools/cli/src/{bench-module,check}.long.test.ts',
-  'packages/building-blocks/clocks/src/logical-clocks.long.test.ts',
+  'packages/foundation/clocks/src/logical-clocks.long.test.ts',
   'packages/runtime/codec/src/encode/tree-code.long.test.ts',
   'packages/protocols/raft/src/service/{inline,key-value-store,votes}.long.test.ts',
   'packages/testing/sim/src/run/simulate.long.test.ts',

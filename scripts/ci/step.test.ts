@@ -1,6 +1,6 @@
 import { getPriority } from 'node:os';
 import { describe, expect, it } from 'vitest';
-import { listTests } from '../test-tiers.ts';
+import { listTests } from '../test/tiers.ts';
 import { runStep, type Step, tallyOf } from './step.ts';
 import { countTests, listedSteps, planSteps, releaseSteps } from './steps.ts';
 

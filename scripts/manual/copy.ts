@@ -1,8 +1,8 @@
 /** Copies the manual out of the repository, for the documentation site and the `troupe` tarball. */
 import { globSync, readFileSync } from 'node:fs';
 import { join, posix, sep } from 'node:path';
+import { ROOT, type SourceFile } from '../workspace.ts';
 import { replaceLinks } from './markdown.ts';
-import { ROOT, type SourceFile } from './workspace.ts';
 
 const PATTERNS = [
   '*.md',

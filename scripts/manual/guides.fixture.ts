@@ -3,8 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import { readSnippets } from './snippets.ts';
-import { ROOT } from './workspace.ts';
+import { readSnippets } from '../verify/snippets.ts';
+import { ROOT } from '../workspace.ts';
 
 export const TROUPE = join(ROOT, 'packages/troupe/src/bin.ts');
 

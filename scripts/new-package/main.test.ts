@@ -2,18 +2,18 @@ import { cpSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { testDirectory } from '@troupe/test/directories';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { checkLayering } from './layering.ts';
-import { layerOf, readArchitecture } from './layers.ts';
-import { checkManifests } from './manifests.ts';
-import { newPackage } from './new-package.ts';
-import { readSnippets } from './snippets.ts';
-import { ROOT, readJson, readPackages, readReferences } from './workspace.ts';
+import { checkLayering } from '../verify/layering.ts';
+import { layerOf, readArchitecture } from '../verify/layers.ts';
+import { checkManifests } from '../verify/manifests.ts';
+import { readSnippets } from '../verify/snippets.ts';
+import { ROOT, readJson, readPackages, readReferences } from '../workspace.ts';
+import { newPackage } from './main.ts';
 
 let root: string;
 
 beforeEach(() => {
   root = testDirectory();
-  for (const path of ['scripts/layers.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
+  for (const path of ['scripts/verify/layers.json', 'tsconfig.json']) cpSync(join(ROOT, path), join(root, path));
   mkdirSync(join(root, 'packages/more-protocols'), { recursive: true });
 });
 

@@ -2,10 +2,10 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Architecture, LAYERS_PATH, type Layer, layerOf, readArchitecture } from './layers.ts';
-import { nameOfPackage, SHARED } from './manifests.ts';
-import { runTool } from './run-tool.ts';
-import { ROOT, readPackageFolders, readPackages } from './workspace.ts';
+import { runTool } from '../run-tool.ts';
+import { type Architecture, LAYERS_PATH, type Layer, layerOf, readArchitecture } from '../verify/layers.ts';
+import { nameOfPackage, SHARED } from '../verify/manifests.ts';
+import { ROOT, readPackageFolders, readPackages } from '../workspace.ts';
 
 export interface NewPackage {
   readonly id: string;
@@ -95,7 +95,7 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
     'src/identity.ts': `/** The name of this package, for logs and errors. */\nexport const IDENTITY = '${name}';\n`,
     'src/identity.test.ts': [
       "import { expect, it } from 'vitest';",
-      "import manifest from '../package.json' with { type: 'json' };",
+      "import manifest from '../../package.json' with { type: 'json' };",
       "import { IDENTITY } from './index.ts';",
       '',
       "it('matches the name in package.json', () => {",

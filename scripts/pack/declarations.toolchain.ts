@@ -3,7 +3,7 @@ import { globSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, inject, test } from 'vitest';
 import { Project, ROOT, tool } from '../../test/toolchains/project.fixture.ts';
-import { readSnippets } from '../snippets.ts';
+import { readSnippets } from '../verify/snippets.ts';
 
 const SNIPPETS = globSync(['README.md', 'docs/**/*.md'], { cwd: ROOT }).flatMap((path) =>
   readSnippets({ path, text: readFileSync(join(ROOT, path), 'utf8') }),

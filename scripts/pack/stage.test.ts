@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { testDirectory } from '@troupe/test/directories';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { checkLinks } from '../links.ts';
+import { checkLinks } from '../verify/links.ts';
 import { type Package, readPackages } from '../workspace.ts';
 import { RUNTIME } from './join.ts';
 import { finish, stage } from './stage.ts';

@@ -6,8 +6,8 @@
 import { copyFileSync, existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { copyManual, listManual, relink, withoutGroup } from '../manual.ts';
-import { readModuleFacts } from '../module-facts.ts';
+import { copyManual, listManual, relink, withoutGroup } from '../manual/copy.ts';
+import { readModuleFacts } from '../verify/module-facts.ts';
 import { isTestMaterial, type Package, ROOT } from '../workspace.ts';
 import { JOINED, joinModules } from './join.ts';
 import { builtPath, publishManifest } from './publish-manifest.ts';

@@ -3,7 +3,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { extract, hasCommit, type PublicNames, RELEASES, readPinned } from '@troupe/test/releases';
 import { expect, it } from 'vitest';
-import { compileSnippets, readSnippets, type Snippet } from './snippets.ts';
+import { compileSnippets, readSnippets, type Snippet } from '../verify/snippets.ts';
 
 /** The compiler reports these for a generic type without its arguments, which still shows that the name is a type. */
 const NEEDS_TYPE_ARGUMENTS = /^TS(2314|2707):/;

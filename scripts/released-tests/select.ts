@@ -1,6 +1,6 @@
 /** Finds the test files of a release that use only its public API. */
 import { posix } from 'node:path';
-import { readModuleFacts } from '../module-facts.ts';
+import { readModuleFacts } from '../verify/module-facts.ts';
 import { isTestMaterial, type SourceFile, splitSourcePath } from '../workspace.ts';
 
 export const isShipped = (path: string): boolean => splitSourcePath(path) !== undefined && !isTestMaterial(path);

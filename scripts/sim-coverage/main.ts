@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { SIMULATION_NAMES } from '../../packages/testing/simulations/src/registry.ts';
+import { SIMULATION_NAMES } from '../../packages/tools/simulations/src/registry.ts';
 import { isTestMaterial, ROOT, readPackages } from '../workspace.ts';
 import { linesOf } from './lines.ts';
 import type { Job } from './worker.ts';

@@ -13,7 +13,7 @@ await session.post('Profiler.enable');
 await session.post('Profiler.startPreciseCoverage', { callCount: true, detailed: true });
 // Troupe is imported only now, so that V8 counts the code that runs on loading.
 const { RandomChooser } = await import('../../packages/testing/sim/src/index.ts');
-const { load } = await import('../../packages/testing/simulations/src/runnable.ts');
+const { load } = await import('../../packages/tools/simulations/src/runnable.ts');
 
 async function run({ simulation, seed }: Job): Promise<void> {
   const { violation } = await (await load({ simulation })).run(new RandomChooser(seed));

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseSync } from 'rolldown/utils';
-import { asNode, type Node } from '../syntax.ts';
+import { asNode, type Node } from '../verify/syntax.ts';
 import { ROOT } from '../workspace.ts';
 import { locate, type Mutation } from './mutations.ts';
 

@@ -1,6 +1,6 @@
 /** Lists the small mistakes that can be made in a module. */
 import { parseSync } from 'rolldown/utils';
-import { asNode, lineOf, type Node } from '../syntax.ts';
+import { asNode, lineOf, type Node } from '../verify/syntax.ts';
 
 /** Replaces `old` with `new`. If `old` occurs more than once, the occurrence nearest to the position is replaced. */
 export interface Mutation {

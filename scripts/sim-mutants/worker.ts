@@ -41,7 +41,7 @@ registerHooks({
 switches.reset(loadsWith);
 const { guardCores } = await import('../../packages/testing/sim/src/guards/core-code.ts');
 const { chooserOf } = await import('../../packages/testing/sim/src/run/strategy.ts');
-const { load } = await import('../../packages/testing/simulations/src/runnable.ts');
+const { load } = await import('../../packages/tools/simulations/src/runnable.ts');
 const changedOnLoad = new Set(switches.changed);
 const runnables = new Map<string, Runnable>();
 

@@ -1,6 +1,6 @@
 /** The VitePress configuration. The sidebar follows the headings and links of `docs/README.md`. */
-import { withoutGroup } from '../manual.ts';
-import { linksOf, slugOf } from '../markdown.ts';
+import { withoutGroup } from '../manual/copy.ts';
+import { linksOf, slugOf } from '../manual/markdown.ts';
 
 /** Widens the text column, so that 80 columns of code fit. On a narrow screen, the home page's tour wraps. */
 const STYLE = `

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { ExportReader, entriesOf } from '../export-reader.ts';
+import { ExportReader, entriesOf } from '../verify/export-reader.ts';
 import { ROOT, readPackages } from '../workspace.ts';
 import { INTRODUCTIONS } from './introductions.ts';
 

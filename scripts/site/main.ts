@@ -7,9 +7,9 @@
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { entriesOf } from '../export-reader.ts';
-import { copyManual, listManual } from '../manual.ts';
+import { copyManual, listManual } from '../manual/copy.ts';
 import { runTool } from '../run-tool.ts';
+import { entriesOf } from '../verify/export-reader.ts';
 import { ROOT, readPackages } from '../workspace.ts';
 import { pagePathOf, siteConfig } from './config.ts';
 import { moduleComment } from './introductions.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { planCommand } from './test-command.ts';
+import { planCommand } from './command.ts';
 
 const plan = (...args: string[]) => planCommand(args, new Map([['queue', 'packages/queue']]), []);
 const LONG = '--config=vitest.long.config.ts';

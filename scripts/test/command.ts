@@ -1,8 +1,8 @@
 /** Translates the arguments of the test commands into runs of Vitest. */
 import { parseCLI } from 'vitest/node';
-import { planRuns } from './test-layout.ts';
-import { type Tier, tierOf } from './test-tiers.ts';
-import type { PackageFolders, SourceFile } from './workspace.ts';
+import { planRuns } from '../verify/test-layout.ts';
+import type { PackageFolders, SourceFile } from '../workspace.ts';
+import { type Tier, tierOf } from './tiers.ts';
 
 export interface TestCommand {
   /** The tier to run, if no filter selects the tests. */

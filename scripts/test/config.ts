@@ -3,8 +3,8 @@ import { randomInt } from 'node:crypto';
 import { globSync } from 'node:fs';
 import { sep } from 'node:path';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
-import { COMPILE_CACHE } from './run-tool.ts';
-import { ROOT } from './workspace.ts';
+import { COMPILE_CACHE } from '../run-tool.ts';
+import { ROOT } from '../workspace.ts';
 
 /** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
 const SINGLE_THREADED = [
@@ -60,7 +60,7 @@ const MOCK_MODULES = [
 /** These files keep every CPU core busy. */
 const ALONE = ['test/soak/*.long.test.ts', 'test/compatibility/rolling-upgrade.long.test.ts'];
 
-/** Watch mode needs the import graph, which `scripts/test-resolver.ts` hides from Vitest. */
+/** Watch mode needs the import graph, which `scripts/test/resolver.ts` hides from Vitest. */
 const IS_WATCHING = process.argv.some((argument) => ['watch', '--watch', '-w'].includes(argument));
 
 /**
@@ -122,7 +122,7 @@ export function testConfig(files: readonly string[], { isLong = false } = {}): V
         ...common,
         isolate: isLong || IS_WATCHING,
         ...project,
-        ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test-file.setup.js'] }),
+        ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test/file.setup.js'] }),
         experimental: { viteModuleRunner: false, nodeLoader: false },
       },
     }),

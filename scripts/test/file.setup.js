@@ -1,5 +1,5 @@
 // Vitest loads a setup file under a new URL each time, so TypeScript here would load the type stripper in every process.
-import './test-resolver.ts';
+import './resolver.ts';
 import { flushCompileCache, setSourceMapsSupport } from 'node:module';
 import { afterAll, beforeAll, chai, vi } from 'vitest';
 

@@ -2,19 +2,19 @@
  * `npm test`, `npm run test:integration` and `npm run test:long`: runs Vitest, with the name of a package standing for
  * all of its tests.
  */
-import { runTool, TOOL_ENV } from './run-tool.ts';
-import { planCommand } from './test-command.ts';
-import { SHARED_SUITES } from './test-layout.ts';
-import { readPackageFolders, readSources } from './workspace.ts';
+import { runTool, TOOL_ENV } from '../run-tool.ts';
+import { SHARED_SUITES } from '../verify/test-layout.ts';
+import { readPackageFolders, readSources } from '../workspace.ts';
+import { planCommand } from './command.ts';
 
 /** On Windows, the `vitest` command can only be started through a shell. */
 const VITEST = [process.execPath, 'node_modules/vitest/vitest.mjs', 'run'] as const;
 
 const given = process.argv.slice(2);
-const QUIET = ['--reporter=minimal', '--reporter=./scripts/test-progress.ts'];
+const QUIET = ['--reporter=minimal', '--reporter=./scripts/test/progress.ts'];
 const reporters = given.some((argument) => argument.startsWith('--reporter')) ? [] : QUIET;
 const shared = SHARED_SUITES.flatMap((suite) => readSources(`test/${suite}`));
 const { tier, runs } = planCommand(given, readPackageFolders(), shared);
 Object.assign(TOOL_ENV, { TROUPE_TIER: tier });
 for (const args of runs)
-  if (!(await runTool([...VITEST, ...args, ...reporters, '--reporter=./scripts/test-times.ts']))) process.exitCode = 1;
+  if (!(await runTool([...VITEST, ...args, ...reporters, '--reporter=./scripts/test/times.ts']))) process.exitCode = 1;

@@ -4,8 +4,8 @@
  */
 import { type ResolveFnOutput, registerHooks } from 'node:module';
 
-const ROOT = new URL('../', import.meta.url).href;
-const PROPERTIES = new URL('../test/properties.setup.ts', import.meta.url).href;
+const ROOT = new URL('../../', import.meta.url).href;
+const PROPERTIES = new URL('../../test/properties.setup.ts', import.meta.url).href;
 const packages = new Map<string, ResolveFnOutput>();
 
 const source = (url: string): ResolveFnOutput => ({ url, format: 'module-typescript', shortCircuit: true });

@@ -4,7 +4,7 @@
  */
 import { registerHooks } from 'node:module';
 
-const PACKAGES = new URL('../packages/', import.meta.url).href;
+const PACKAGES = new URL('../../packages/', import.meta.url).href;
 const entries = new Map();
 
 registerHooks({

@@ -1,9 +1,9 @@
 /** `npm run test:split [-- SECONDS]`: rewrites the list of integration tests from the times of the latest runs. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { INTEGRATION, INTEGRATION_PATH, listTests, splitTests } from './test-tiers.ts';
-import { readTimes } from './test-times.ts';
-import { ROOT } from './workspace.ts';
+import { ROOT } from '../workspace.ts';
+import { INTEGRATION, INTEGRATION_PATH, listTests, splitTests } from './tiers.ts';
+import { readTimes } from './times.ts';
 
 const [limit] = process.argv.slice(2);
 if (limit !== undefined && !(Number(limit) > 0)) {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkTiers, listTests, splitTests } from './test-tiers.ts';
+import { checkTiers, listTests, splitTests } from './tiers.ts';
 
 const SERVICES = 'test/services/threads.test.ts';
 

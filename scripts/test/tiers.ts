@@ -1,15 +1,15 @@
 /** Which command runs a test file. A file is part of `npm test` unless it is long or is listed as an integration test. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Finding } from './finding.ts';
-import { ROOT, readJson, splitSourcePath } from './workspace.ts';
+import type { Finding } from '../verify/finding.ts';
+import { ROOT, readJson, splitSourcePath } from '../workspace.ts';
 
 export type Tier = 'quick' | 'integration' | 'long' | 'toolchains';
 
 /** The seconds that each test file took, by path. */
 export type TestTimes = Readonly<Record<string, number>>;
 
-export const INTEGRATION_PATH = 'scripts/integration-tests.json';
+export const INTEGRATION_PATH = 'scripts/test/integration-tests.json';
 export const INTEGRATION = readJson<readonly string[]>(join(ROOT, INTEGRATION_PATH));
 
 /** These are part of `npm test` however long they take. They run actors and every service on real threads. */

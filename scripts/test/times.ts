@@ -2,8 +2,8 @@
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Reporter, TestModule, Vitest } from 'vitest/node';
-import type { TestTimes } from './test-tiers.ts';
-import { ROOT, readJson } from './workspace.ts';
+import { ROOT, readJson } from '../workspace.ts';
+import type { TestTimes } from './tiers.ts';
 
 const PATH = join(ROOT, 'dist', 'test-times.json');
 

@@ -1,5 +1,5 @@
 /** Generates the manual's page of defaults from the table. */
-import { BEHAVIOURS, type Behaviour } from '../packages/runtime/actors/src/defaults/behaviours.ts';
+import { BEHAVIOURS, type Behaviour } from '../../packages/runtime/actors/src/defaults/behaviours.ts';
 
 export const DEFAULTS_PAGE_PATH = 'docs/reference/defaults.md';
 

@@ -2,10 +2,11 @@
  * Compiles the `ts` blocks in docstrings. An example is a fragment: public names are imported for it, and it may use
  * variables that it does not declare, such as `system`.
  */
+
+import { isTestMaterial, type Package } from '../workspace.ts';
 import { ExportReader, entriesOf } from './export-reader.ts';
 import type { Finding } from './finding.ts';
 import { compileSnippets, readSnippets, type Snippet } from './snippets.ts';
-import { isTestMaterial, type Package } from './workspace.ts';
 
 /** Errors about generated type imports, undeclared names, missing local modules and the loose types that result. */
 const FRAGMENT_ERRORS =

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { Package } from '../workspace.ts';
 import { checkDocstrings } from './docstrings.ts';
 import { ExportReader } from './export-reader.ts';
 import { checkSignatures } from './signatures.ts';
-import type { Package } from './workspace.ts';
 
 function packageOf(id: string, files: Record<string, string>): Package {
   const manifest = { name: `@troupe/${id}`, version: '0.1.0', exports: { '.': './src/index.ts' } };

@@ -1,7 +1,8 @@
 /** Finds exports that have no docstring. */
+
+import type { Package } from '../workspace.ts';
 import { type ExportReader, entriesOf } from './export-reader.ts';
 import type { Finding } from './finding.ts';
-import type { Package } from './workspace.ts';
 
 /** Reports each export of the `published` packages that has no docstring, at its declaration. */
 export function checkDocstrings(reader: ExportReader, published: readonly Package[]): Finding[] {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import { readPackages, type SourceFile } from '../workspace.ts';
 import { checkErrorCodes, type ErrorCode, readErrorCodes, renderErrorDocs } from './error-codes.ts';
 import { show } from './finding.ts';
-import { readPackages, type SourceFile } from './workspace.ts';
 
 const listed = (code: string, meaning = 'It went wrong. Fix it.', listedBy = '@troupe/a'): ErrorCode => ({
   code,

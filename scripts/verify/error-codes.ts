@@ -4,9 +4,9 @@
  */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { kindOfCode } from '../packages/building-blocks/protocol/src/error-kind.ts';
+import { kindOfCode } from '../../packages/foundation/protocol/src/error-kind.ts';
+import { isTestMaterial, type Package, ROOT, type SourceFile } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import { isTestMaterial, type Package, ROOT, type SourceFile } from './workspace.ts';
 
 export const ERROR_DOCS_PATH = 'docs/errors.md';
 

@@ -1,8 +1,8 @@
 /** Reads the exports of the packages from their syntax trees, without a type checker. */
 import { posix } from 'node:path';
 import { parseSync } from 'rolldown/utils';
+import type { Package } from '../workspace.ts';
 import { asNode, lineOf, literalOf, type Node, nameOf } from './syntax.ts';
-import type { Package } from './workspace.ts';
 
 /** A parsed module. */
 export interface Module {

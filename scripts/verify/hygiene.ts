@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { ROOT, type SourceFile } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import { ROOT, type SourceFile } from './workspace.ts';
 
 const FILE_BYTES_MAX = 512 * 1024;
 

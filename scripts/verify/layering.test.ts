@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
+import type { Manifest, Member, Package } from '../workspace.ts';
 import { show } from './finding.ts';
 import { checkLayering } from './layering.ts';
 import { readArchitecture } from './layers.ts';
-import type { Manifest, Member, Package } from './workspace.ts';
 
 const EXPORTS = { '.': './src/index.ts', './internal/*': null };
 
@@ -37,7 +37,7 @@ const member = (folder: string, text: string): Member => ({
 /** Makes every module an entry point, so that none is reported as unreachable. */
 function reach(one: Package): Package {
   const shipped = one.sources.filter((source) => !/(test|fixture)\.ts$/.test(source.path));
-  const entries = shipped.map((source) => [source.path, source.path.replace(`packages/${one.id}/`, './')]);
+  const entries = shipped.map((source) => [source.path, source.path.replace(`packages/${one.id}/`, '../')]);
   return { ...one, manifest: { ...one.manifest, bin: Object.fromEntries(entries) } };
 }
 
@@ -130,7 +130,7 @@ describe('layering', () => {
   });
 
   it('rejects a package without a layer', () => {
-    expect(check([pack('novel', {})])).toEqual(['scripts/layers.json  gives novel no layer: add it to one']);
+    expect(check([pack('novel', {})])).toEqual(['scripts/verify/layers.json  gives novel no layer: add it to one']);
   });
 
   it('rejects a relative import that leaves the package', () => {

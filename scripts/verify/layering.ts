@@ -4,6 +4,7 @@
  */
 import { builtinModules } from 'node:module';
 import { posix } from 'node:path';
+import { isTestMaterial, type Member, type Package, type SourceFile, splitSourcePath } from '../workspace.ts';
 import type { Finding } from './finding.ts';
 import {
   type Architecture,
@@ -15,7 +16,6 @@ import {
   refusal,
 } from './layers.ts';
 import { type ModuleFacts, readModuleFacts, type Use } from './module-facts.ts';
-import { isTestMaterial, type Member, type Package, type SourceFile, splitSourcePath } from './workspace.ts';
 
 export interface LayeringInput {
   readonly architecture: Architecture;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { ROOT, readJson, splitSourcePath } from './workspace.ts';
+import { ROOT, readJson, splitSourcePath } from '../workspace.ts';
 
-export const LAYERS_PATH = 'scripts/layers.json';
+export const LAYERS_PATH = 'scripts/verify/layers.json';
 
 export interface Layer {
   readonly layer: string;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { relink } from '../manual/copy.ts';
 import { checkLinks } from './links.ts';
-import { relink } from './manual.ts';
 
 const FENCE = '```';
 const TARGETS = [
@@ -15,7 +15,7 @@ const check = (text: string) => checkLinks([{ path: 'docs/a.md', text }, ...TARG
 
 describe('checkLinks', () => {
   it('accepts files, folders, headings and external URLs', () => {
-    const links = ['b.md', 'b.md#4-run-it-now', 'b.md#same-1', '../examples/hello/', '../examples#examples', '#a'];
+    const links = ['b.md', 'b.md#4-run-it-now', 'b.md#same-1', '../../examples/hello/', '../examples#examples', '#a'];
     expect(check(`# A\n${[...links, 'https://example.org/x'].map((to) => `[x](${to})`).join(' ')}`)).toEqual([]);
   });
 

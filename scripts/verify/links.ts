@@ -1,7 +1,8 @@
 /** Checks that every relative link in the Markdown leads to a committed file or folder, and to a heading in it. */
+
+import { anchorsOf, linksOf } from '../manual/markdown.ts';
+import type { SourceFile } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import { anchorsOf, linksOf } from './markdown.ts';
-import type { SourceFile } from './workspace.ts';
 
 export function checkLinks(files: readonly SourceFile[]): Finding[] {
   const documents = files.filter(({ path }) => path.endsWith('.md'));

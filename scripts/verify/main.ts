@@ -1,7 +1,8 @@
 /** `npm run verify [-- CHECK …]`: runs all checks, or the named ones, and continues after a failure. */
+
+import { runTool } from '../run-tool.ts';
 import { CHECKS, type Check } from './checks.ts';
 import { show } from './finding.ts';
-import { runTool } from './run-tool.ts';
 
 const names = process.argv.slice(2);
 const unknown = names.filter((name) => !CHECKS.some((check) => check.name === name));

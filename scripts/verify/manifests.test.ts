@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
+import type { Manifest, Package } from '../workspace.ts';
 import { show } from './finding.ts';
 import { checkManifests, SHARED } from './manifests.ts';
-import type { Manifest, Package } from './workspace.ts';
 
 const GOOD: Manifest = {
   name: '@troupe/protocol',

@@ -1,7 +1,7 @@
 /** Checks that all package manifests are consistent, so that they can be packed and installed in the same way. */
 import { posix } from 'node:path';
+import type { Manifest, Package } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import type { Manifest, Package } from './workspace.ts';
 
 /** The fields that are the same in every package. */
 export const SHARED = {

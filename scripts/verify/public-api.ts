@@ -1,8 +1,9 @@
 /** Keeps the public API from growing by accident. Every name of a public entry point is promised once it is released. */
+
+import { isTestMaterial, type Package, type SourceFile } from '../workspace.ts';
 import { type Declaration, type ExportReader, entriesOf, isInternal } from './export-reader.ts';
 import type { Finding } from './finding.ts';
 import { asNode } from './syntax.ts';
-import { isTestMaterial, type Package, type SourceFile } from './workspace.ts';
 
 const PINNED_NAMES = /^test\/compatibility\/[^/]+\/public-names\.json$/;
 const TYPE_DECLARATIONS: ReadonlySet<string> = new Set(['TSInterfaceDeclaration', 'TSTypeAliasDeclaration']);

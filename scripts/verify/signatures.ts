@@ -2,10 +2,11 @@
  * Finds types that a public signature names, but that users cannot import. It reads type annotations, so it does not
  * see inferred types.
  */
+
+import type { Package } from '../workspace.ts';
 import { type Declaration, type ExportReader, entriesOf, type Module } from './export-reader.ts';
 import type { Finding } from './finding.ts';
 import { asNode, type Node, nameOf } from './syntax.ts';
-import type { Package } from './workspace.ts';
 
 /** The properties of a node that hold implementation, not signature. */
 const IMPLEMENTATION: Readonly<Record<string, string>> = {

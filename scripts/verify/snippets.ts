@@ -7,8 +7,8 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
+import { ROOT, type SourceFile } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import { ROOT, type SourceFile } from './workspace.ts';
 
 const FOLDER = 'dist/snippets';
 /** The workspace's compiler options, relative to a folder in `dist/`. */

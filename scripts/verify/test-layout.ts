@@ -1,6 +1,7 @@
 /** Where the tests of a package live. `npm run verify` enforces the layout, and `npm test -- PACKAGE` relies on it. */
+
+import type { PackageFolders, SourceFile } from '../workspace.ts';
 import type { Finding } from './finding.ts';
-import type { PackageFolders, SourceFile } from './workspace.ts';
 
 /** Folders in `test/` that run the same scenarios on several packages. The name of each test includes its package. */
 export const SHARED_SUITES: readonly string[] = ['services', 'replication', 'compatibility'];

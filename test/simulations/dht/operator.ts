@@ -14,8 +14,8 @@ import {
   KeyModel,
   PLAIN_KEYS,
   STRONG,
-} from '../../../packages/testing/simulations/src/model/groups/dht-keys.ts';
-import { codeOf, type Model, type Run } from '../../../packages/testing/simulations/src/model/run.ts';
+} from '../../../packages/tools/simulations/src/model/groups/dht-keys.ts';
+import { codeOf, type Model, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
 import { messagesDuring, resourcesOf } from './threads.ts';
 
 export interface Host {
