@@ -56,7 +56,7 @@ export function readPackages(root: string = ROOT): Package[] {
   return [...readPackageFolders(root)].map(([id, folder]) => readPackage(root, id, folder));
 }
 
-/** Returns the folders sorted by id. The facade, and every package up to release 0.5, is in no group. */
+/** Returns the folders sorted by id. The facade, `compose` and every package up to release 0.5 are in no group. */
 export function readPackageFolders(root: string = ROOT): PackageFolders {
   const folders = globSync('packages/{*,*/*}/package.json', { cwd: root }).map((path) => dirname(path));
   const entries = folders.map((folder): [string, string] => [basename(folder), folder.split(sep).join('/')]);

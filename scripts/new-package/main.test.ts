@@ -40,7 +40,7 @@ describe('a new package', () => {
 
   it('needs a group that exists', () => {
     expect(() => newPackage({ id: 'raft', group: 'attic' }, root)).toThrow(
-      'Expected --group to be one of more-protocols, got attic.',
+      /^Expected --group to be one of foundation, .*, got attic\.$/,
     );
   });
 

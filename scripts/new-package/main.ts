@@ -1,5 +1,5 @@
 /** `npm run new-package NAME [-- --group G] [--layer L] [--description TEXT]`: creates a minimal package. */
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { runTool } from '../run-tool.ts';
@@ -24,7 +24,9 @@ export function newPackage(
   if (!/^[a-z][a-z0-9]*(-[a-z0-9]+)*$/.test(id)) throw new Error(`Expected a name such as hash-ring, got "${id}".`);
   const existing = readPackageFolders(root).get(id);
   if (existing !== undefined) throw new Error(`${existing} already exists. Choose another name.`);
-  const groups = readdirSync(join(root, 'packages')).filter((name) => !['README.md', 'troupe'].includes(name));
+  const groups = readArchitecture(root).groups.filter(
+    (name) => !existsSync(join(root, 'packages', name, 'package.json')),
+  );
   if (!groups.includes(group)) throw new Error(`Expected --group to be one of ${groups.join(', ')}, got ${group}.`);
   const folder = `packages/${group}/${id}`;
   const written: string[] = [];
@@ -95,7 +97,7 @@ function pageOf(id: string, layer: Layer, description: string, version: string):
     'src/identity.ts': `/** The name of this package, for logs and errors. */\nexport const IDENTITY = '${name}';\n`,
     'src/identity.test.ts': [
       "import { expect, it } from 'vitest';",
-      "import manifest from '../../package.json' with { type: 'json' };",
+      "import manifest from '../package.json' with { type: 'json' };",
       "import { IDENTITY } from './index.ts';",
       '',
       "it('matches the name in package.json', () => {",

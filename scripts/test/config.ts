@@ -9,7 +9,7 @@ import { ROOT } from '../workspace.ts';
 /** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
 const SINGLE_THREADED = [
   'packages/*/{actors,broadcast,check,clocks,codec,hash-ring,protocol,quorum,simulations,state-machine}/src/**',
-  'packages/*/*/src/{core,sim}/**',
+  'packages/{compose,*/*}/src/{core,sim}/**',
 ];
 
 /**

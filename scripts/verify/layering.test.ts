@@ -37,7 +37,7 @@ const member = (folder: string, text: string): Member => ({
 /** Makes every module an entry point, so that none is reported as unreachable. */
 function reach(one: Package): Package {
   const shipped = one.sources.filter((source) => !/(test|fixture)\.ts$/.test(source.path));
-  const entries = shipped.map((source) => [source.path, source.path.replace(`packages/${one.id}/`, '../')]);
+  const entries = shipped.map((source) => [source.path, source.path.replace(`packages/${one.id}/`, './')]);
   return { ...one, manifest: { ...one.manifest, bin: Object.fromEntries(entries) } };
 }
 
@@ -309,5 +309,22 @@ describe('the layers inside the actors package', () => {
   ])('reject a type import of an extension from %s', (path, problem) => {
     const files = { 'naming/names.ts': 'export class A {}', [path]: "import type { A } from '../naming/names.ts';" };
     expect(problemsOf(files)).toEqual([expect.stringContaining(problem)]);
+  });
+});
+
+describe('groups', () => {
+  const inGroup = (group: string, one: Package): Package => {
+    const sources = one.sources.map(({ path, text }) => ({ path: path.replace('/', `/${group}/`), text }));
+    return { ...one, folder: `packages/${group}/${one.id}`, sources };
+  };
+  const user = pack('actors', { 'index.ts': "export { a } from '@troupe/protocol';" }, on('@troupe/protocol'));
+
+  it.each([
+    ['foundation', []],
+    ['runtime', []],
+    ['building-blocks', [expect.stringContaining('building-blocks comes after runtime')]],
+    ['other', [expect.stringContaining('does not list the group other')]],
+  ])('checks an import from runtime to %s', (group, findings) => {
+    expect(check([inGroup(group, PROTOCOL), inGroup('runtime', user)])).toEqual(findings);
   });
 });

@@ -9,6 +9,7 @@ import type { Finding } from './finding.ts';
 import {
   type Architecture,
   folderRefusal,
+  groupRefusal,
   innerRefusal,
   LAYERS_PATH,
   layerOf,
@@ -55,6 +56,9 @@ class PackageCheck {
     if (layerOf(this.#input.architecture, this.#pack.id) === undefined) {
       this.#found(LAYERS_PATH, undefined, `gives ${this.#pack.id} no layer: add it to one`);
     }
+    const [, group = '', name] = this.#pack.folder.split('/');
+    if (name !== undefined && !this.#input.architecture.groups.includes(group))
+      this.#found(LAYERS_PATH, undefined, `does not list the group ${group}: add it at its position in the order`);
     for (const source of this.#pack.sources) this.#checkSource(source);
     this.#checkReach();
     this.#checkDeclarations();
@@ -117,6 +121,7 @@ class PackageCheck {
     const why =
       sibling &&
       (refusal(architecture, this.#pack.id, sibling.id) ??
+        groupRefusal(architecture, this.#pack.folder, sibling.folder) ??
         (isTest ? undefined : folderRefusal(architecture, path, posix.join(sibling.folder, entry))));
     return [
       why && `may not import ${specifier}: ${why}`,

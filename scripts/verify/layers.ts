@@ -22,6 +22,8 @@ export type InnerLayer = Readonly<Record<string, readonly string[]>>;
 
 /** The layering rules. Layers are listed from the bottom up, and may import only lower layers. */
 export interface Architecture {
+  /** The folders in `packages/`, in order. A package imports only from its own group and from earlier ones. */
+  readonly groups: readonly string[];
   readonly layers: readonly Layer[];
   /** Lower layers that certain packages still may not import. */
   readonly refusals: readonly { readonly importers: readonly string[]; readonly layer: string; readonly why: string }[];
@@ -79,6 +81,13 @@ export function refusal(architecture: Architecture, importer: string, imported: 
   const only = architecture.only[importer];
   if (only !== undefined && !only.includes(imported)) return `${importer} imports ${only.join(', ')} only`;
   return undefined;
+}
+
+/** Returns why the package in one folder may not import that in another, or undefined if it may. */
+export function groupRefusal({ groups }: Architecture, importer: string, imported: string): string | undefined {
+  const [from = '', to = ''] = [importer, imported].map((folder) => folder.split('/')[1]);
+  if (groups.indexOf(to) <= groups.indexOf(from)) return undefined;
+  return `a group imports only earlier groups, and ${to} comes after ${from}`;
 }
 
 /** Returns why one file of a package may not import another, or undefined if it may. Paths are relative to `src/`. */

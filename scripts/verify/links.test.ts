@@ -15,7 +15,7 @@ const check = (text: string) => checkLinks([{ path: 'docs/a.md', text }, ...TARG
 
 describe('checkLinks', () => {
   it('accepts files, folders, headings and external URLs', () => {
-    const links = ['b.md', 'b.md#4-run-it-now', 'b.md#same-1', '../../examples/hello/', '../examples#examples', '#a'];
+    const links = ['b.md', 'b.md#4-run-it-now', 'b.md#same-1', '../examples/hello/', '../examples#examples', '#a'];
     expect(check(`# A\n${[...links, 'https://example.org/x'].map((to) => `[x](${to})`).join(' ')}`)).toEqual([]);
   });
 

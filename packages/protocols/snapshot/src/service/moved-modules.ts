@@ -7,8 +7,8 @@ const IN_SERVICES = /\/(?:packages|@troupe|troupe\/lib)\/services\/(?:src|dist)\
 /** Matches the module of the actors of entities, in commits 0565a5db and 2e47acb2. */
 const ENTITY_ACTORS =
   /\/(?:packages|@troupe|troupe\/lib)\/(?:services\/(?:src|dist)\/entity|entity\/(?:src|dist))\/actors\.[jt]s$/;
-/** Matches a module in a checkout of release 0.5 or earlier, whose packages were in no groups. */
-const UNGROUPED = /^(.*\/packages)\/([a-z-]+)\/src\/(.+)\.ts$/;
+/** Matches a module in a checkout. Packages were in no groups up to release 0.5, and some were in others in 0.6. */
+const IN_CHECKOUT = /^(.*\/packages)\/(?:building-blocks\/|more-protocols\/|testing\/)?([a-z-]+)\/src\/(.+)\.ts$/;
 /** Splits this module's URL into the folder of all packages, the folder of a package's modules, and their extension. */
 const HERE = /^(.*?)(?:\/protocols(?=\/snapshot\/src\/))?\/snapshot\/(src|dist)\/service\/moved-modules(\.[jt]s)$/.exec(
   import.meta.url,
@@ -16,15 +16,17 @@ const HERE = /^(.*?)(?:\/protocols(?=\/snapshot\/src\/))?\/snapshot\/(src|dist)\
 
 const PROTOCOLS: ReadonlySet<string> = new Set('commit dht lock membership paxos pbft raft saga'.split(' '));
 const SERVICES: ReadonlySet<string> = new Set(['cache', 'entity', 'ids']);
-/** The groups of a checkout, with the packages that release 0.5 had. */
+/** The folders of a checkout's groups, with the packages that release 0.6 had. */
 const GROUPS: Readonly<Record<string, string>> = {
-  protocols: 'raft pbft snapshot dht',
-  runtime: 'actors threads codec cluster nats postgres storage',
-  'more-protocols': 'paxos broadcast membership commit lock saga cache',
-  'building-blocks': 'compose protocol state-machine replication service-kit quorum hash-ring clocks ids',
-  applications: 'durable entity queue workflow web langgraph',
-  testing: 'sim simulations check bench',
-  tools: 'cli inspector telemetry bundler services',
+  '/foundation': 'protocol clocks quorum hash-ring state-machine',
+  '/runtime': 'actors threads codec cluster nats postgres storage',
+  '/testing': 'sim check bench',
+  '/building-blocks': 'replication service-kit ids membership',
+  '/protocols': 'raft pbft snapshot dht',
+  '/more-protocols': 'paxos broadcast commit lock saga cache',
+  '': 'compose',
+  '/applications': 'durable entity queue workflow web langgraph',
+  '/tools': 'cli inspector telemetry bundler services simulations',
 };
 const groupOf = (id: string): string | undefined =>
   Object.keys(GROUPS).find((group) => GROUPS[group]?.split(' ').includes(id));
@@ -34,7 +36,7 @@ export function currentModuleUrl(url: string): string {
   const moved = movedModule(url);
   if (moved === undefined || HERE === null) return url;
   const [, root, folder, extension] = HERE;
-  const group = folder === 'src' ? `/${groupOf(moved.id)}` : '';
+  const group = folder === 'src' ? groupOf(moved.id) : '';
   return `${root}${group}/${moved.id}/${folder}/${moved.path}${extension}`;
 }
 
@@ -52,6 +54,6 @@ function movedModule(url: string): { readonly id: string; readonly path: string 
 
 /** An application may have a folder `packages/raft` of its own, so only modules of this checkout are mapped. */
 function inThisCheckout(url: string): { readonly id: string; readonly path: string } | undefined {
-  const [, root, id = '', path = ''] = UNGROUPED.exec(url) ?? [];
+  const [, root, id = '', path = ''] = IN_CHECKOUT.exec(url) ?? [];
   return root === HERE?.[1] && groupOf(id) !== undefined ? { id, path } : undefined;
 }
