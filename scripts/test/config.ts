@@ -32,7 +32,7 @@ const OWN_PROCESS = [
   'test/threads/documents.test.ts',
   // They mutate the services' modules as these load.
   'packages/applications/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
-  'packages/testing/simulations/src/rollout/rollout.test.ts',
+  'packages/tools/simulations/src/rollout/rollout.test.ts',
   // They load libraries that keep timers and connections between calls.
   'examples/webhooks/*.test.ts',
   'test/sim/node/*.test.ts',
