@@ -27,7 +27,7 @@ const FORBIDDEN_TEXT: readonly (readonly [pattern: RegExp, why: string])[] = [
 ];
 
 /** The first two files must contain the forbidden patterns, and the manual's images are not text. */
-const EXEMPT = /^scripts\/hygiene(\.test)?\.ts$|^docs\/images\/[\w-]+\.png$/;
+const EXEMPT = /^scripts\/verify\/hygiene(\.test)?\.ts$|^docs\/images\/[\w-]+\.png$/;
 
 export function checkHygiene(files: readonly SourceFile[]): Finding[] {
   return files.flatMap(({ path, text }) => [
