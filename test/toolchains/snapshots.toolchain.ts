@@ -48,7 +48,9 @@ const fixture = (name: string) => [name, readFileSync(join(ROOT, 'test/compatibi
 
 test('the installed package restores the system snapshots of the previous release', async () => {
   using sample = unpackSample(PREVIOUS_RELEASE, 'system-snapshots');
-  const definitions = Object.fromEntries(['definitions.ts', 'service-definitions.ts'].map(fixture));
+  const definitions = Object.fromEntries(
+    ['definitions.ts', 'service-definitions.ts', 'routed-counters.ts'].map(fixture),
+  );
   const project = new Project(join(inject('installed'), 'snapshots'), { ...definitions, 'main.js': PROGRAM });
   expect(await project.run('node', 'main.js', sample.path)).toBe('1\n1\n1\n');
 });
