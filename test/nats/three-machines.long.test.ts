@@ -133,8 +133,14 @@ it.skipIf(!hasNatsServer() || !hasOpenSsl3 || process.platform === 'win32')(
   async () => {
     const machines = await installMachines();
     const first = machines[0]!;
-    for (const machine of machines) machine.start('shop-nats');
-    await Promise.all(machines.map((machine) => machine.logs('shop-nats', 'metadata leader')));
+    // An operator starts one server after another. The last one usually misses the election, and then logs no leader.
+    for (const machine of machines) {
+      machine.start('shop-nats');
+      await machine.logs('shop-nats', 'Listening for route connections');
+      if (machine.name !== 'b') continue;
+      const hasLeader = ({ units }: Machine) => units.get('shop-nats')?.log.includes('Self is new JetStream cluster');
+      await until(() => machines.some(hasLeader), 'a NATS server to become the metadata leader');
+    }
     for (const machine of machines) machine.start('shop');
     await Promise.all(machines.map((machine) => machine.logs('shop', 'The member has started.')));
     await first.awaitHealthyCluster();
