@@ -19,7 +19,17 @@ const table = { init, on: { add: insert }, reads: { list } };
 
 export const OrderedSet = defineReplicated(import.meta, 'OrderedSet', replicated(table), 'broadcast');
 
-export const CausalSet = defineReplicated(import.meta, 'CausalSet', replicated(table, durableCausal()), 'broadcast');
+/** Without a total order, concurrent calls must commute. Appending does not, and health would report the difference. */
+function insertSorted({ ids }: { ids: number[] }, id: number): void {
+  ids.splice(ids.findLastIndex((other) => other < id) + 1, 0, id);
+}
+
+export const CausalSet = defineReplicated(
+  import.meta,
+  'CausalSet',
+  replicated({ ...table, on: { add: insertSorted } }, durableCausal()),
+  'broadcast',
+);
 
 export const QuorumSet = defineProtocol(
   import.meta,
