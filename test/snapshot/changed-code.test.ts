@@ -234,3 +234,13 @@ describe('a router', () => {
     });
   });
 });
+
+it("relocateSnapshot follows Troupe's moved packages, but no application's folders", async () => {
+  const snapshot = await oneShelf(() => {});
+  const relocatedTo = (url: string) => relocateSnapshot(snapshot, () => url).definitions.map(({ key }) => key);
+  const inGroup = (group: string) =>
+    new URL(`../../packages/${group}/membership/src/service/member.ts`, import.meta.url).href;
+  expect(relocatedTo(inGroup('more-protocols'))).toEqual([`${inGroup('building-blocks')}#Shelf`]);
+  const own = 'file:///app/packages/services/src/cache/shelf.ts';
+  expect(relocatedTo(own)).toEqual([`${own}#Shelf`]);
+});

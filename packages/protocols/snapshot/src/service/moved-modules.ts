@@ -40,6 +40,9 @@ export function currentModuleUrl(url: string): string {
   return `${root}${group}/${moved.id}/${folder}/${moved.path}${extension}`;
 }
 
+/** Like `currentModuleUrl`, but only for the packages of this checkout that have changed their group. */
+export const currentCheckoutUrl = (url: string): string => (inThisCheckout(url) ? currentModuleUrl(url) : url);
+
 function movedModule(url: string): { readonly id: string; readonly path: string } | undefined {
   const [, early] = IN_FACADE.exec(url) ?? [];
   if (early === 'machine-ids') return { id: 'ids', path: early };

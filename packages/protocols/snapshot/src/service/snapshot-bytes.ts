@@ -3,7 +3,7 @@
 import { mustBeRecorded, mustBeSnapshot, recordedOf, relocated, type SystemSnapshot, snapshotOf } from '@troupe/actors';
 import { nodeInspector } from '@troupe/actors/internal';
 import { type GlobalSnapshot, openSnapshot, sealSnapshot } from '../index.ts';
-import { currentModuleUrl } from './moved-modules.ts';
+import { currentCheckoutUrl, currentModuleUrl } from './moved-modules.ts';
 
 const inspector = nodeInspector();
 
@@ -24,9 +24,7 @@ export function encodeSnapshot(snapshot: SystemSnapshot | GlobalSnapshot): Uint8
  * @throws TROUPE_SNAPSHOT_BYTES, TROUPE_SNAPSHOT_INVALID
  */
 export function decodeSnapshot(bytes: Uint8Array): SystemSnapshot {
-  const snapshot = mustBeSnapshot(snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system'))));
-  const urls = snapshot.definitions.map(({ key }) => key.slice(0, key.lastIndexOf('#')));
-  return urls.some((url) => currentModuleUrl(url) !== url) ? relocateSnapshot(snapshot, currentModuleUrl) : snapshot;
+  return withModules(mustBeSnapshot(snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system')))), currentModuleUrl);
 }
 
 /**
@@ -47,5 +45,11 @@ export function decodeGlobalSnapshot<State = unknown, Message = unknown>(
  * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED, TROUPE_OPTION_INVALID
  */
 export function relocateSnapshot(snapshot: SystemSnapshot, moved: (url: string) => string): SystemSnapshot {
-  return relocated(snapshot, moved, inspector);
+  // The modules of another checkout are recognized only once their URLs name this one.
+  return withModules(relocated(snapshot, moved, inspector), currentCheckoutUrl);
+}
+
+function withModules(snapshot: SystemSnapshot, current: (url: string) => string): SystemSnapshot {
+  const urls = snapshot.definitions.map(({ key }) => key.slice(0, key.lastIndexOf('#')));
+  return urls.some((url) => current(url) !== url) ? relocated(snapshot, current, inspector) : snapshot;
 }
