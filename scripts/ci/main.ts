@@ -11,8 +11,8 @@ import { printSummary } from './summary.ts';
 
 const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
 
-Installs the workspace, and runs the steps of CI. With arguments, it reuses an installed workspace. It installs missing
-system packages if CI=true, and otherwise lists them.
+Installs the workspace, and runs the steps of CI. The installation lists the missing system packages, or installs them if
+CI=true. With arguments, the script reuses an installed workspace.
 
   STEP                runs only the steps whose names start with this, such as verify, share or "example: shop"
   --share N           the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
