@@ -71,7 +71,10 @@ export class ActivationTable {
   /** Called after entities have been used. */
   tidy(): void {
     this.trim();
-    if (this.quietSweeps >= QUIET_SWEEPS.value) this.sweeper = void this.kernel.timers.cancel(this.sweeper);
+    if (this.quietSweeps >= QUIET_SWEEPS.value) {
+      this.kernel.timers.cancel(this.sweeper);
+      this.sweeper = undefined;
+    }
     this.quietSweeps = 0;
     if (this.sweeper === undefined) this.sweepLater();
   }

@@ -154,7 +154,10 @@ export class Invoker {
     this.unreported.delete(running);
     this.kernel.timers.cancel(running.timer);
     if (running.work.reply !== undefined) Object.assign(running.work.reply, { serving: undefined });
-    if (this.unreported.size === 0) this.reporter = void this.kernel.timers.cancel(this.reporter);
+    if (this.unreported.size === 0) {
+      this.kernel.timers.cancel(this.reporter);
+      this.reporter = undefined;
+    }
     return true;
   }
 

@@ -103,7 +103,10 @@ export class Acceptor {
         onFrame: (frame) => {
           if (peer !== undefined) return this.#onFrame(link, peer, frame);
           const outcome = this.#admit(link, socket, decodeReport(frame.body));
-          if (typeof outcome !== 'string') return void (peer = outcome);
+          if (typeof outcome !== 'string') {
+            peer = outcome;
+            return;
+          }
           link.send(Kind.Failure, 0, encodeFailure(outcome));
           link.close(outcome, true);
         },
