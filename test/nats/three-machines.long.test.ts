@@ -45,6 +45,8 @@ class Machine {
 
   install(secrets: string): void {
     cpSync(join(secrets, this.name), join(this.root, 'etc/shop'), { recursive: true });
+    const env = join(this.root, 'etc/shop/env');
+    writeFileSync(env, this.localize(readFileSync(env, 'utf8')));
     for (const [name, text] of FILES) {
       const path = join(this.root, name.startsWith('/') ? name : `opt/shop/${name}`);
       mkdirSync(dirname(path), { recursive: true });
@@ -70,6 +72,15 @@ class Machine {
       });
     }
     this.units.set(unit, running);
+  }
+
+  /** Does the work of `Restart=always` for a member that fails to start. */
+  async startUntilRunning(): Promise<void> {
+    await until(() => {
+      const running = this.units.get('shop');
+      if (running?.child.exitCode !== null) this.start('shop');
+      return running?.log.includes('The member has started.');
+    }, `the member on ${this.name} to start`);
   }
 
   logs(unit: string, text: string): Promise<void> {
@@ -112,7 +123,7 @@ class Machine {
 
 async function installMachines(): Promise<Machine[]> {
   const secrets = testDirectory();
-  const script = FILES.get('secrets.sh')!.replace('$machine.internal', 'localhost');
+  const script = FILES.get('secrets.sh')!.replace('DNS:$machine.internal', 'DNS:localhost');
   await promisify(execFile)('sh', ['-c', script], { cwd: secrets });
   // The programs import `troupe`, so they must be inside the workspace.
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
@@ -165,6 +176,15 @@ it.skipIf(!hasNatsServer() || !hasOpenSsl3 || process.platform === 'win32')(
       await lost.logs('shop', 'The member has started.');
       await survivor.awaitHealthyCluster();
     }
+
+    const last = machines[2]!;
+    await last.kill();
+    rmSync(join(last.root, 'var/lib/shop'), { recursive: true });
+    last.start('shop-nats');
+    const [replace] = /^npx troupe members replace .*$/m.exec(GUIDE)!;
+    await Promise.all([first.run(replace), last.startUntilRunning()]);
+    await first.awaitHealthyCluster();
     expect(await first.client('greeting')).toBe('hello');
+    for (const { units } of machines) expect(units.get('shop-nats')?.log).not.toContain('cannot validate certificate');
   },
 );

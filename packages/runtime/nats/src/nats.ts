@@ -4,6 +4,7 @@ import type { ClusterOption } from '@troupe/actors';
 import {
   type ClusterProcessOptions,
   type ClusterStatus,
+  type ClusterStatusChecks,
   CLUSTER_ERRORS as COMMON_ERRORS,
   clusterOption,
   readStatus,
@@ -50,7 +51,10 @@ export function nats(options: Omit<NatsOptions, 'process'> & ClusterProcessOptio
  * for (const { process, state } of processes) console.log(process, state);
  * ```
  */
-export async function clusterStatus(options: NatsConnectionOptions): Promise<ClusterStatus> {
+export async function clusterStatus(
+  options: NatsConnectionOptions,
+  checks?: ClusterStatusChecks,
+): Promise<ClusterStatus> {
   const settings = settingsOf({ ...options, process: 'status' });
-  return await readStatus(settings, natsBroker(settings));
+  return await readStatus(settings, natsBroker(settings), checks);
 }

@@ -2,6 +2,7 @@ export type {
   ClusterAccessOptions,
   ClusterProcessOptions,
   ClusterStatus,
+  ClusterStatusChecks,
   GroupReport,
   GroupWithoutMajority,
   ProcessStatus,

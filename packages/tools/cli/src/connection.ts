@@ -1,7 +1,7 @@
 /** The options with which commands connect to the broker of a cluster. */
 
 import type { ClusterOption } from '@troupe/actors';
-import type { ClusterStatus, NatsConnectionOptions } from '@troupe/nats';
+import type { ClusterStatus, ClusterStatusChecks, NatsConnectionOptions } from '@troupe/nats';
 import { UsageError } from './command.ts';
 
 export const CONNECTION_HELP = `  --name CLUSTER   The name of the cluster.
@@ -43,7 +43,7 @@ export interface ClusterAccess {
   readonly name: string;
   /** The part of the broker that stores the views. */
   readonly viewStore: string;
-  status(): Promise<ClusterStatus>;
+  status(checks?: ClusterStatusChecks): Promise<ClusterStatus>;
   /** Returns the option with which a system joins as a client. */
   option(process: string): Promise<ClusterOption>;
 }
@@ -69,13 +69,13 @@ function accessTo<Options extends { readonly name: string }>(
   viewStore: string,
   load: () => Promise<{
     create(options: NoInfer<Options>): ClusterOption;
-    clusterStatus(options: NoInfer<Options>): Promise<ClusterStatus>;
+    clusterStatus(options: NoInfer<Options>, checks?: ClusterStatusChecks): Promise<ClusterStatus>;
   }>,
 ): ClusterAccess {
   return {
     name: options.name,
     viewStore,
-    status: async () => (await load()).clusterStatus(options),
+    status: async (checks) => (await load()).clusterStatus(options, checks),
     option: async (process) => (await load()).create({ ...options, process, role: 'client' }),
   };
 }

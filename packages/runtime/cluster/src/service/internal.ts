@@ -15,4 +15,10 @@ export {
   isName,
   type Settings,
 } from './settings.ts';
-export { type ClusterStatus, type GroupReport, type ProcessStatus, readStatus } from './status.ts';
+export {
+  type ClusterStatus,
+  type ClusterStatusChecks,
+  type GroupReport,
+  type ProcessStatus,
+  readStatus,
+} from './status.ts';

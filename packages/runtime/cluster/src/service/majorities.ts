@@ -1,4 +1,4 @@
-/** Finds the groups of a cluster that have no majority, from what each process sees of the groups that it has started. */
+/** Finds the groups of a cluster that lack members, from what each process sees of the groups that it has started. */
 
 import type { Kernel } from '@troupe/actors';
 import { inspectNodes } from '@troupe/actors/host';
@@ -50,11 +50,10 @@ export function readMajorities(given: unknown): Majority[] {
 }
 
 /** A process that has just started may not have found the others yet, so the best view of each group counts. */
-export function withoutMajority(views: readonly Majority[]): GroupWithoutMajority[] {
+export function bestViews(views: readonly Majority[]): Majority[] {
   const spare = ({ available, quorum }: Majority): number => available.length - quorum;
   const groups = Map.groupBy(views, ({ name, protocol, process }) => JSON.stringify([name, protocol, process]));
   return [...groups]
     .sort(([a], [b]) => compareIds(a, b))
-    .map(([, group]) => group.reduce((best, view) => (spare(view) > spare(best) ? view : best)))
-    .filter((best) => spare(best) < 0);
+    .map(([, group]) => group.reduce((best, view) => (spare(view) > spare(best) ? view : best)));
 }

@@ -7,13 +7,7 @@ import { connectOptionsOf } from './broker/connect-options.ts';
 import { decodeRecord, isFields, memberOf } from './broker/records.ts';
 import { subjectsOf } from './broker/subjects.ts';
 import { ViewLog } from './broker/view-log.ts';
-import {
-  type GroupWithoutMajority,
-  type Majority,
-  majoritiesOf,
-  readMajorities,
-  withoutMajority,
-} from './majorities.ts';
+import { bestViews, type GroupWithoutMajority, type Majority, majoritiesOf, readMajorities } from './majorities.ts';
 import { ClusterTimers } from './node/cluster-timers.ts';
 import type { Settings } from './settings.ts';
 
@@ -47,6 +41,14 @@ export interface ClusterStatus {
   readonly processes: readonly ProcessStatus[];
   /** The groups in which no process that has answered sees a majority, sorted by name. Absent if there are none. */
   readonly groupsWithoutMajority?: readonly GroupWithoutMajority[];
+  /** With `allMembers`: the groups that have a majority, but also an unavailable voter. Absent if there are none. */
+  readonly groupsWithMissingMembers?: readonly GroupWithoutMajority[];
+}
+
+/** What `clusterStatus` checks in addition. */
+export interface ClusterStatusChecks {
+  /** Adds `groupsWithMissingMembers`. An evicted process is not listed, so only this shows its absence. @default false */
+  readonly allMembers?: boolean;
 }
 
 /** Actors that are registered under this key report groups through their `status` handler. */
@@ -59,7 +61,11 @@ const REPORT_TIMEOUT = 1_500;
 const OLDEST_REPORT = 1;
 
 /** Reads the membership view and asks every process for its protocol groups, without joining the cluster. */
-export async function readStatus(settings: Settings, real: Broker): Promise<ClusterStatus> {
+export async function readStatus(
+  settings: Settings,
+  real: Broker,
+  checks?: ClusterStatusChecks,
+): Promise<ClusterStatus> {
   const broker = currentProcess()?.host.broker ?? real;
   const connection = await broker.connect(connectOptionsOf(settings, 'status'));
   const readView = new ViewLog(connection, settings, REPORT_TIMEOUT).read().then(
@@ -87,12 +93,17 @@ export async function readStatus(settings: Settings, real: Broker): Promise<Clus
     );
   }
   const sorted = [...processes.values()].sort((a, b) => compareIds(a.process, b.process));
-  const lacking = withoutMajority(majorities);
+  const groups = bestViews(majorities);
+  const lacking = groups.filter(({ available, quorum }) => available.length < quorum);
+  const incomplete = groups.filter(
+    (group) => !lacking.includes(group) && group.available.length < group.members.length,
+  );
   return {
     cluster: settings.name,
     view: view?.number ?? null,
     processes: sorted,
     ...(lacking.length > 0 && { groupsWithoutMajority: lacking }),
+    ...(checks?.allMembers === true && incomplete.length > 0 && { groupsWithMissingMembers: incomplete }),
   };
 }
 

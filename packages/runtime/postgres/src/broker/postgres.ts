@@ -1,7 +1,7 @@
 /** The `cluster` option for PostgreSQL. */
 
 import type { ClusterOption } from '@troupe/actors';
-import { type ClusterStatus, clusterOption, readStatus } from '@troupe/cluster/internal';
+import { type ClusterStatus, type ClusterStatusChecks, clusterOption, readStatus } from '@troupe/cluster/internal';
 import { postgresBroker } from './connection.ts';
 import { type PostgresClusterAccessOptions, type PostgresClusterOptions, settingsOf } from './options.ts';
 import { WORKER_MODULE } from './worker-network.ts';
@@ -31,7 +31,10 @@ export function postgres(options: PostgresClusterOptions): ClusterOption {
  *
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_CLUSTER_UNREACHABLE, TROUPE_CLUSTER_AUTH, TROUPE_CLUSTER_VERSION
  */
-export async function clusterStatus(options: PostgresClusterAccessOptions): Promise<ClusterStatus> {
+export async function clusterStatus(
+  options: PostgresClusterAccessOptions,
+  checks?: ClusterStatusChecks,
+): Promise<ClusterStatus> {
   const { settings, client } = settingsOf(options);
-  return await readStatus(settings, postgresBroker({ client, mayCreate: false }));
+  return await readStatus(settings, postgresBroker({ client, mayCreate: false }), checks);
 }
