@@ -27,16 +27,17 @@ async function job(): Promise<Report> {
   return { type: 'outcomes', outcomes };
 }
 
-async function turn(): Promise<void> {
+async function turn(isWarming: boolean): Promise<boolean> {
   process.channel?.ref();
-  process.send?.({ type: 'waiting' } satisfies Report);
+  process.send?.({ type: 'waiting', isWarming } satisfies Report);
   const [started, usage] = [performance.now(), process.cpuUsage()];
-  await once(process, 'message');
+  const [isAnyWarming] = await once(process, 'message');
   const { user, system } = process.cpuUsage(usage);
   const share = (user + system) / 1_000 / Math.max(1_000, performance.now() - started);
   if (share > WAITING_SHARE_MAX)
     console.error(`used ${Math.round(share * 100)}% of a CPU core while others were measured`);
   process.channel?.unref();
+  return isAnyWarming === true;
 }
 
 function failed(error: unknown): Report {

@@ -86,6 +86,21 @@ describe('measure', () => {
     expect(late.counts.length).toBeGreaterThan(prompt.counts.length);
   });
 
+  test('warms up in several turns, and keeps a warm subject running while others warm up', async () => {
+    const slow = subject(1);
+    const turns: [isWarming: boolean, runs: number][] = [];
+    let othersWarming = 2;
+    const turn = async (isWarming: boolean) => {
+      turns.push([isWarming, slow.counts.length]);
+      return !isWarming && othersWarming-- > 0;
+    };
+    const effort = { ...EFFORT, slowWarmupMilliseconds: 20_000, samples: 1 };
+    const outcomes = await measure(slow, { ...WORKLOAD, warmsAfter: 20_000 }, effort, turn);
+    expect(turns.slice(0, 2).map(([isWarming]) => isWarming)).toEqual([true, true]);
+    const runs = slow.counts.length - outcomes.length;
+    expect(turns.filter(([isWarming]) => !isWarming).map(([, before]) => before)).toEqual([runs - 2, runs - 1, runs]);
+  });
+
   test('does not force garbage collection after a warm-up', async () => {
     const gc = vi.fn();
     vi.stubGlobal('gc', gc);

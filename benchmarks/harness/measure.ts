@@ -73,6 +73,8 @@ export function effortOf(
 
 /** More than one, so that a subject's deferred work, such as a checkpoint, mostly falls into its own samples. */
 const SAMPLES_PER_TURN = 3;
+/** A longer warm-up takes several turns. Otherwise the first subject would be idle for long, and then measure slower. */
+const WARMUP_TURN_MILLISECONDS = 2_000;
 const COOLS_AFTER_MILLISECONDS = 6_000;
 const SECOND_WARMUP_MILLISECONDS = 3_000;
 const COUNT_FIRST = 500;
@@ -81,17 +83,23 @@ const COUNT_GROWTH = 4;
 const COUNT_WARM_MAX = 100_000;
 
 /**
+ * Lets other subjects run, and resolves when this one may continue. The result is whether another is still warming up.
+ *
+ * @param isWarming whether this subject needs the turn for its warm-up
+ */
+export type Turn = (isWarming: boolean) => Promise<boolean>;
+
+/**
  * Warms up a prepared workload, then takes the samples. A sample has the workload's `count` operations, or for a slow
  * subject as many as fit into the sample time.
  *
- * @param turn Lets other subjects run, and resolves when this one may continue.
  * @throws Error if a run handled more or fewer operations than it sent.
  */
 export async function measure(
   bench: Bench,
   workload: Workload,
   effort: Effort,
-  turn?: () => Promise<void>,
+  turn?: Turn,
 ): Promise<readonly Outcome[]> {
   const { warmsAfter = 0 } = workload;
   await bench.settle?.(effort.settleMilliseconds);
@@ -99,16 +107,15 @@ export async function measure(
   const count =
     workload.fixed === true
       ? workload.count
-      : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter);
+      : await warmUp((each) => bench.run(each), workload.count, effort, warmsAfter, turn);
   const outcomes: Outcome[] = [];
   const samples = Math.min(workload.isDraw === true ? effort.draws : effort.samples, workload.samplesMax ?? Infinity);
   // A forced collection discards hidden classes that have no live objects, along with the optimized code that uses
   // them. Ordinary collections keep both. Forcing one after a warm-up would make every sample recompile.
   const isCold = workload.fixed === true && bench.warm === undefined;
   for (let sample = 0; sample < samples; sample++) {
-    const idleSince = performance.now();
-    if (sample % SAMPLES_PER_TURN === 0 || workload.samplesMax !== undefined) await turn?.();
-    if (sample === 0 && workload.fixed !== true) await warmAgain(bench, count, performance.now() - idleSince);
+    if (sample === 0 && workload.fixed !== true) await stayWarm(bench, count, turn);
+    else if (sample % SAMPLES_PER_TURN === 0 || workload.samplesMax !== undefined) await turn?.(false);
     if (isCold) globalThis.gc?.();
     outcomes.push(verified(await bench.run(count)));
   }
@@ -124,9 +131,15 @@ export function figure(outcome: Outcome, result: Result): number {
 }
 
 /** @returns how many operations fit into a sample's time, at most `countMax` */
-async function warmUp(run: Bench['run'], countMax: number, effort: Effort, warmsAfter: number): Promise<number> {
+async function warmUp(
+  run: Bench['run'],
+  countMax: number,
+  effort: Effort,
+  warmsAfter: number,
+  turn?: Turn,
+): Promise<number> {
   let count = Math.min(COUNT_FIRST, countMax);
-  for (let spent = 0, done = 0; ; ) {
+  for (let spent = 0, done = 0, turnEnd = WARMUP_TURN_MILLISECONDS; ; ) {
     const outcome = verified(await run(count));
     spent += outcome.milliseconds;
     done += outcome.sent;
@@ -134,12 +147,20 @@ async function warmUp(run: Bench['run'], countMax: number, effort: Effort, warms
     const fitting = Math.max(1, Math.min(countMax, perSample));
     if (spent >= (done < warmsAfter ? effort.slowWarmupMilliseconds : effort.warmupMilliseconds)) return fitting;
     count = Math.min(fitting, count * COUNT_GROWTH);
+    if (spent < turnEnd) continue;
+    turnEnd = spent + WARMUP_TURN_MILLISECONDS;
+    await turn?.(true);
   }
 }
 
-/** A subject is idle while the later ones warm up, and runs more slowly for a while afterwards. */
-async function warmAgain(bench: Bench, count: number, idleMilliseconds: number): Promise<void> {
-  if (idleMilliseconds < COOLS_AFTER_MILLISECONDS) return;
+/** Waits for the first turn in which all subjects are warm. A subject that has been idle runs more slowly for a while. */
+async function stayWarm(bench: Bench, count: number, turn?: Turn): Promise<void> {
+  let idleSince = performance.now();
+  while (await turn?.(false)) {
+    verified(await bench.run(count));
+    idleSince = performance.now();
+  }
+  if (performance.now() - idleSince < COOLS_AFTER_MILLISECONDS) return;
   for (let spent = 0; spent < SECOND_WARMUP_MILLISECONDS; ) spent += verified(await bench.run(count)).milliseconds;
 }
 

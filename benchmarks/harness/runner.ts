@@ -8,11 +8,11 @@ import { watchSteal } from './steal.ts';
 import type { Turns } from './turns.ts';
 
 /**
- * A message from a child process. It sends `waiting` to request a turn, which any reply grants, and one of the other
- * types when it finishes.
+ * A message from a child process. It sends `waiting` to request a turn, and one of the other types when it finishes. The
+ * reply grants the turn, and is whether any job is still warming up.
  */
 export type Report =
-  | { readonly type: 'waiting' }
+  | { readonly type: 'waiting'; readonly isWarming: boolean }
   | { readonly type: 'outcomes'; readonly outcomes: readonly Outcome[] }
   | { readonly type: 'failed'; readonly reason: string };
 
@@ -79,7 +79,7 @@ export async function runJob(
     endTurn();
     const endNext = await turns.take();
     timer = setTimeout(giveUp, effort.timeoutMilliseconds);
-    if (!signal?.aborted) process_.send('turn');
+    if (!signal?.aborted) process_.send(turns.warming.size > 0);
     return endNext;
   };
   let killer: NodeJS.Timeout | undefined;
@@ -90,6 +90,8 @@ export async function runJob(
   signal?.addEventListener('abort', stop);
   process_.on('error', reject);
   process_.on('message', (report: Report) => {
+    if (report.type === 'waiting' && report.isWarming) turns.warming.add(job);
+    else turns.warming.delete(job);
     if (report.type === 'waiting') turn = turn.then(nextTurn);
     else if (report.type === 'outcomes') resolve(report.outcomes);
     else reject(new Error(report.reason));
@@ -106,6 +108,7 @@ export async function runJob(
     return { outcomes, complaints: { lines, last: lastLine(output) }, stolen: stolen() };
   } finally {
     await ended; // Do not overlap with the next job.
+    turns.warming.delete(job);
     signal?.removeEventListener('abort', stop);
     clearTimeout(killer);
     const endTurn = await turn;
