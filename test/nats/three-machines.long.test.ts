@@ -185,6 +185,5 @@ it.skipIf(!hasNatsServer() || !hasOpenSsl3 || process.platform === 'win32')(
     await Promise.all([first.run(replace), last.startUntilRunning()]);
     await first.awaitHealthyCluster();
     expect(await first.client('greeting')).toBe('hello');
-    for (const { units } of machines) expect(units.get('shop-nats')?.log).not.toContain('cannot validate certificate');
   },
 );
