@@ -80,8 +80,11 @@ describe('measure', () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     onTestFinished(() => void vi.useRealTimers());
     const [prompt, late] = [subject(1), subject(1)];
-    await measure(prompt, WORKLOAD, EFFORT, async () => {});
-    const outcomes = await measure(late, WORKLOAD, EFFORT, async () => void vi.advanceTimersByTime(60_000));
+    await measure(prompt, WORKLOAD, EFFORT, async () => false);
+    const outcomes = await measure(late, WORKLOAD, EFFORT, async () => {
+      vi.advanceTimersByTime(60_000);
+      return false;
+    });
     expect(outcomes).toHaveLength(EFFORT.samples);
     expect(late.counts.length).toBeGreaterThan(prompt.counts.length);
   });
