@@ -6,7 +6,7 @@
  */
 
 import { createSystem, type NodeOptions, type System } from 'troupe';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFailed } from 'vitest';
 import { SILENT } from '../actors/hosts.ts';
 import { testDirectory } from '../directories.ts';
 import { readBooks } from './books.ts';
@@ -25,6 +25,9 @@ const GROWTH_MAX = 32 * 2 ** 20;
 
 const ROUNDS_MAX = 60;
 
+/** A timeout does not show what the test was waiting for. */
+const progress = { waitsFor: 'the start', lastAskError: undefined as unknown };
+
 const nodes: readonly NodeOptions[] = (['none', 'unbegun', 'begun'] as const).map((redeliver, at) => ({
   name: `n${at + 1}`,
   redeliver,
@@ -42,6 +45,7 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
     handleSigterm: false,
     supervision: { intensity: 1_000_000 },
   });
+  onTestFailed(() => console.log(progress, system.counters()));
   try {
     let deaths = 0;
     system.onEvent(({ type }) => {
@@ -54,13 +58,19 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
       for (const source of sources) await insist(() => source.ask.pause());
     };
     const rest = async (): Promise<number> => {
+      progress.waitsFor = 'the sources to pause';
       await pauseAll();
+      progress.waitsFor = 'asks, spawns and stops to settle';
       await chaos.settled();
+      progress.waitsFor = 'the counters to stop changing';
       await untilQuiet(system, pauseAll);
+      progress.waitsFor = 'the memory of the sources';
       let bytes = 0;
       for (const source of sources) bytes += await insist(() => source.ask.memory());
+      progress.waitsFor = 'the sources to resume, or an action';
       return bytes;
     };
+    progress.waitsFor = 'an action';
     while (performance.now() < settledIn) await chaos.act();
     // Measure while idle both times, so that messages in flight do not count as growth.
     const early = await rest();
@@ -98,6 +108,7 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
     expect(books.handled).toBeGreaterThan(1_000 * SECONDS);
     expect(late - early).toBeLessThan(GROWTH_MAX);
   } finally {
+    progress.waitsFor = 'the shutdown';
     await system[Symbol.asyncDispose]();
   }
 });
@@ -123,7 +134,9 @@ async function start(system: System, folder: string) {
 /** Retries an ask until it succeeds, because its node may be down. */
 async function insist<T>(ask: () => Promise<T>): Promise<T> {
   for (;;) {
-    const answer = await ask().catch(() => undefined);
+    const answer = await ask().catch((error) => {
+      progress.lastAskError = error;
+    });
     if (answer !== undefined) return answer;
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
