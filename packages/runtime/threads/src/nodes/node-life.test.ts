@@ -1,9 +1,10 @@
 import { KERNEL_DEFAULTS, STAT_COUNT } from '@troupe/actors';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { jsonLogger } from '../host/log.ts';
 import { createDoorbellMemory, RING_BYTES_DEFAULT } from '../ring/index.ts';
 import { NodeLife } from './node-life.ts';
 import { nodeOptions } from './node-options.ts';
+import { areProbesPostponed } from './progress-probe.ts';
 
 const policy = nodeOptions(1)[0]!;
 
@@ -59,4 +60,13 @@ test('a thread that exits before it is ready fails with TROUPE_NODE_START', asyn
   const ready = expect(node.ready()).rejects.toMatchObject({ code: 'TROUPE_NODE_START' });
   await node.terminate('the test is over');
   await ready;
+});
+
+test('a termination postpones probes', async () => {
+  const node = life();
+  await node.ready();
+  await vi.waitUntil(() => !areProbesPostponed(), 20_000);
+  const exit = node.terminate('the test is over');
+  expect(areProbesPostponed()).toBe(true);
+  await exit;
 });

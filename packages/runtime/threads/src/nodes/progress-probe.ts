@@ -16,10 +16,15 @@ const REQUEST = JSON.stringify({
   method: 'Runtime.evaluate',
   params: { expression: `void globalThis[Symbol.for('${PROBE}')]?.()`, silent: true },
 });
-/** A thread in a native call does not answer. An attached thread cannot exit, so this is short. In milliseconds. */
+/** A thread in a native call does not answer. In milliseconds. */
 const ANSWER_TIMEOUT = 500;
+/** How long one termination can postpone probes, in milliseconds. A thread in a native call may never exit. */
+const EXIT_TIMEOUT = 1_000;
 /** All code without an async context counts as one call. */
 const UNKNOWN_CALL = {};
+
+/** The terminations in progress. A probe attaches to every thread of the process, so all systems share them. */
+const exits = new Set<Promise<unknown>>();
 
 /**
  * Makes the calling thread answer probes.
@@ -41,6 +46,22 @@ export function answerProbes(currentCall: () => object | undefined, onProgress: 
   };
 }
 
+/**
+ * Postpones probes until a thread has exited. Node.js can crash the process if a probe attaches to an exiting thread:
+ * it removes the thread from a list that it is iterating, or sends to an inspector that it is destroying.
+ */
+export function postponeProbes(exit: Promise<unknown>): void {
+  const end = (): void => {
+    clearTimeout(timer);
+    exits.delete(exit);
+  };
+  const timer = setTimeout(end, EXIT_TIMEOUT).unref();
+  exits.add(exit);
+  exit.then(end, end);
+}
+
+export const areProbesPostponed = (): boolean => exits.size > 0;
+
 /** Interrupts a thread, and resolves when it has answered. It does nothing if the runtime has no inspector for workers. */
 export async function probe({ threadId }: Worker): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
@@ -52,11 +73,13 @@ export async function probe({ threadId }: Worker): Promise<void> {
     session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
       if (workerInfo.title.startsWith(`[worker ${threadId}]`))
         session?.post('NodeWorker.sendMessageToWorker', { sessionId, message: REQUEST });
-      else session?.post('NodeWorker.detach', { sessionId });
+      // The answer still arrives, and nothing is sent to a thread after this step, when it may be exiting.
+      session?.post('NodeWorker.detach', { sessionId });
     });
     // The session must not be closed inside its own callback.
     session.on('NodeWorker.receivedMessageFromWorker', () => setImmediate(resolve));
     session.post('NodeWorker.enable', { waitForDebuggerOnStart: false }, (error) => error && setImmediate(resolve));
+    session.post('NodeWorker.disable');
     await promise;
   } catch {
     // The node is then judged by its heartbeat alone.
