@@ -7,6 +7,7 @@
  * only so many calls, so loops that take turns in microtasks are still found.
  */
 
+import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
 
@@ -25,6 +26,8 @@ const UNKNOWN_CALL = {};
 
 /** The terminations in progress. A probe attaches to every thread of the process, so all systems share them. */
 const exits = new Set<Promise<unknown>>();
+/** For each probe in progress, a word that becomes 1 when the thread answers. */
+const answers = new Set<Int32Array>();
 
 /**
  * Makes the calling thread answer probes.
@@ -66,6 +69,8 @@ export const areProbesPostponed = (): boolean => exits.size > 0;
 export async function probe({ threadId }: Worker): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, ANSWER_TIMEOUT).unref();
+  const answer = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  if (answers.add(answer).size === 1) process.on('exit', waitForAnswers);
   let session: import('node:inspector').Session | undefined;
   try {
     session = new (process.getBuiltinModule('node:inspector').Session)();
@@ -76,8 +81,12 @@ export async function probe({ threadId }: Worker): Promise<void> {
       // The answer still arrives, and nothing is sent to a thread after this step, when it may be exiting.
       session?.post('NodeWorker.detach', { sessionId });
     });
-    // The session must not be closed inside its own callback.
-    session.on('NodeWorker.receivedMessageFromWorker', () => setImmediate(resolve));
+    session.on('NodeWorker.receivedMessageFromWorker', () => {
+      Atomics.store(answer, 0, 1);
+      Atomics.notify(answer, 0);
+      // The session must not be closed inside its own callback.
+      setImmediate(resolve);
+    });
     session.post('NodeWorker.enable', { waitForDebuggerOnStart: false }, (error) => error && setImmediate(resolve));
     session.post('NodeWorker.disable');
     await promise;
@@ -86,5 +95,16 @@ export async function probe({ threadId }: Worker): Promise<void> {
   } finally {
     clearTimeout(timer);
     session?.disconnect();
+    answers.delete(answer);
+    if (answers.size === 0) process.off('exit', waitForAnswers);
   }
+}
+
+/**
+ * An exiting process terminates each thread once, and then waits for it. A termination during a probe ends only the
+ * probe's script. The inspector delivers an answer by an interrupt, also during this wait.
+ */
+function waitForAnswers(): void {
+  const end = performance.now() + ANSWER_TIMEOUT;
+  for (const answer of answers) Atomics.wait(answer, 0, 0, Math.max(0, end - performance.now()));
 }
