@@ -1,5 +1,5 @@
 import { KERNEL_DEFAULTS, STAT_COUNT } from '@troupe/actors';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { jsonLogger } from '../host/log.ts';
 import { createDoorbellMemory, RING_BYTES_DEFAULT } from '../ring/index.ts';
 import { NodeLife } from './node-life.ts';
@@ -65,8 +65,8 @@ test('a thread that exits before it is ready fails with TROUPE_NODE_START', asyn
 test('a termination postpones probes', async () => {
   const node = life();
   await node.ready();
-  await vi.waitUntil(() => !areProbesPostponed(), 20_000);
   const exit = node.terminate('the test is over');
   expect(areProbesPostponed()).toBe(true);
   await exit;
+  expect(areProbesPostponed()).toBe(false);
 });

@@ -2,15 +2,17 @@
 
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
+import { ThreadGate } from '../runtime/thread-gate.ts';
 import { answerProbes, probe } from './progress-probe.ts';
 
 if (isMainThread) {
   const stage = new Int32Array(new SharedArrayBuffer(4));
   const worker = new Worker(new URL(import.meta.url), { workerData: stage });
+  new ThreadGate().closeAtExit(worker);
   await once(worker, 'message');
   void probe(worker);
   Atomics.wait(stage, 0, 0);
-  // This listener runs before the one that the probe has added.
+  // This listener runs before that of the gate.
   process.prependListener('exit', () => {
     Atomics.store(stage, 0, 2);
     Atomics.notify(stage, 0);

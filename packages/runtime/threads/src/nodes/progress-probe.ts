@@ -7,9 +7,9 @@
  * only so many calls, so loops that take turns in microtasks are still found.
  */
 
-import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import type { Worker } from 'node:worker_threads';
+import { delayExit } from '../runtime/thread-gate.ts';
 
 const PROBE = 'troupe.progress-probe';
 const REQUEST = JSON.stringify({
@@ -19,15 +19,11 @@ const REQUEST = JSON.stringify({
 });
 /** A thread in a native call does not answer. In milliseconds. */
 const ANSWER_TIMEOUT = 500;
-/** How long one termination can postpone probes, in milliseconds. A thread in a native call may never exit. */
-const EXIT_TIMEOUT = 1_000;
 /** All code without an async context counts as one call. */
 const UNKNOWN_CALL = {};
 
-/** The terminations in progress. A probe attaches to every thread of the process, so all systems share them. */
-const exits = new Set<Promise<unknown>>();
-/** For each probe in progress, a word that becomes 1 when the thread answers. */
-const answers = new Set<Int32Array>();
+/** The number of terminations in progress. A probe attaches to every thread of the process, so all systems count. */
+let terminations = 0;
 
 /**
  * Makes the calling thread answer probes.
@@ -53,24 +49,25 @@ export function answerProbes(currentCall: () => object | undefined, onProgress: 
  * Postpones probes until a thread has exited. Node.js can crash the process if a probe attaches to an exiting thread:
  * it removes the thread from a list that it is iterating, or sends to an inspector that it is destroying.
  */
-export function postponeProbes(exit: Promise<unknown>): void {
-  const end = (): void => {
-    clearTimeout(timer);
-    exits.delete(exit);
-  };
-  const timer = setTimeout(end, EXIT_TIMEOUT).unref();
-  exits.add(exit);
-  exit.then(end, end);
+export async function postponeProbes(exit: Promise<unknown>): Promise<void> {
+  terminations++;
+  try {
+    await exit;
+  } finally {
+    terminations--;
+  }
 }
 
-export const areProbesPostponed = (): boolean => exits.size > 0;
+export const areProbesPostponed = (): boolean => terminations > 0;
 
 /** Interrupts a thread, and resolves when it has answered. It does nothing if the runtime has no inspector for workers. */
 export async function probe({ threadId }: Worker): Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   const timer = setTimeout(resolve, ANSWER_TIMEOUT).unref();
   const answer = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  if (answers.add(answer).size === 1) process.on('exit', waitForAnswers);
+  // An exiting process terminates each thread only once. During a probe, that would end only the probe's script.
+  // The inspector delivers the answer by an interrupt, also during this wait.
+  const allowExit = delayExit((limit) => Atomics.wait(answer, 0, 0, Math.min(limit, ANSWER_TIMEOUT)));
   let session: import('node:inspector').Session | undefined;
   try {
     session = new (process.getBuiltinModule('node:inspector').Session)();
@@ -78,7 +75,7 @@ export async function probe({ threadId }: Worker): Promise<void> {
     session.on('NodeWorker.attachedToWorker', ({ params: { sessionId, workerInfo } }) => {
       if (workerInfo.title.startsWith(`[worker ${threadId}]`))
         session?.post('NodeWorker.sendMessageToWorker', { sessionId, message: REQUEST });
-      // The answer still arrives, and nothing is sent to a thread after this step, when it may be exiting.
+      // Detach now, because the thread may be exiting later. Its answer still arrives.
       session?.post('NodeWorker.detach', { sessionId });
     });
     session.on('NodeWorker.receivedMessageFromWorker', () => {
@@ -91,20 +88,10 @@ export async function probe({ threadId }: Worker): Promise<void> {
     session.post('NodeWorker.disable');
     await promise;
   } catch {
-    // The node is then judged by its heartbeat alone.
+    // The watchdog then checks only the node's heartbeat.
   } finally {
     clearTimeout(timer);
     session?.disconnect();
-    answers.delete(answer);
-    if (answers.size === 0) process.off('exit', waitForAnswers);
+    allowExit();
   }
-}
-
-/**
- * An exiting process terminates each thread once, and then waits for it. A termination during a probe ends only the
- * probe's script. The inspector delivers an answer by an interrupt, also during this wait.
- */
-function waitForAnswers(): void {
-  const end = performance.now() + ANSWER_TIMEOUT;
-  for (const answer of answers) Atomics.wait(answer, 0, 0, Math.max(0, end - performance.now()));
 }
