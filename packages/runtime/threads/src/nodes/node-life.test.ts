@@ -4,7 +4,6 @@ import { jsonLogger } from '../host/log.ts';
 import { createDoorbellMemory, RING_BYTES_DEFAULT } from '../ring/index.ts';
 import { NodeLife } from './node-life.ts';
 import { nodeOptions } from './node-options.ts';
-import { areProbesPostponed } from './progress-probe.ts';
 
 const policy = nodeOptions(1)[0]!;
 
@@ -60,13 +59,4 @@ test('a thread that exits before it is ready fails with TROUPE_NODE_START', asyn
   const ready = expect(node.ready()).rejects.toMatchObject({ code: 'TROUPE_NODE_START' });
   await node.terminate('the test is over');
   await ready;
-});
-
-test('a termination postpones probes', async () => {
-  const node = life();
-  await node.ready();
-  const exit = node.terminate('the test is over');
-  expect(areProbesPostponed()).toBe(true);
-  await exit;
-  expect(areProbesPostponed()).toBe(false);
 });

@@ -22,9 +22,6 @@ const ANSWER_TIMEOUT = 500;
 /** All code without an async context counts as one call. */
 const UNKNOWN_CALL = {};
 
-/** The number of terminations in progress. A probe attaches to every thread of the process, so all systems count. */
-let terminations = 0;
-
 /**
  * Makes the calling thread answer probes.
  *
@@ -44,21 +41,6 @@ export function answerProbes(currentCall: () => object | undefined, onProgress: 
     seen = undefined;
   };
 }
-
-/**
- * Postpones probes until a thread has exited. Node.js can crash the process if a probe attaches to an exiting thread:
- * it removes the thread from a list that it is iterating, or sends to an inspector that it is destroying.
- */
-export async function postponeProbes(exit: Promise<unknown>): Promise<void> {
-  terminations++;
-  try {
-    await exit;
-  } finally {
-    terminations--;
-  }
-}
-
-export const areProbesPostponed = (): boolean => terminations > 0;
 
 /** Interrupts a thread, and resolves when it has answered. It does nothing if the runtime has no inspector for workers. */
 export async function probe({ threadId }: Worker): Promise<void> {
