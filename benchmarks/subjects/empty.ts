@@ -16,7 +16,7 @@ export const subjects: readonly Subject[] = [
 ];
 
 async function empty(name: string): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: IDLE_NODES, logLevel: 'error' });
+  const system = await createSystem({ nodes: IDLE_NODES, logLevel: 'error' });
   const countRunning = async () => IDLE_NODES.filter((node) => system.nodes.includes(node)).length;
   return idleBench(name, countRunning, () => system[Symbol.asyncDispose]());
 }

@@ -5,7 +5,7 @@ import { installedRuntime } from './installed-runtime.ts';
 const PROGRAM = `
 import { createSystem } from 'troupe';
 import { Echo } from './troupe.actors.ts';
-await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+await using system = await createSystem({ nodes: 1 });
 const echo = await system.spawn(Echo, undefined, { node: 'n1' });
 const found = ['@troupe/actors', '@troupe/clocks', '@troupe/raft'].map((name) => import.meta.resolve(name));
 console.log(JSON.stringify({ answer: await echo.ask.number(7), found }));

@@ -29,7 +29,7 @@ export const subjects: readonly Subject[] = [
 ];
 
 async function group() {
-  const system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'error' });
+  const system = await createSystem({ nodes: 3, logLevel: 'error' });
   const handle = await start(system, { machine: BenchTally, nodes: system.nodes.slice(1), storage: 'memory' });
   return { propose: (command: string) => handle.propose(command), close: () => system[Symbol.asyncDispose]() };
 }

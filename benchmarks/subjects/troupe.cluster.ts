@@ -24,7 +24,7 @@ const SERVER = new URL('./troupe.cluster.server.ts', import.meta.url);
 
 export function joinCluster(servers: string, name: string): Promise<System> {
   const cluster = nats({ servers, name: 'bench', process: name });
-  return createSystem({ defaults: '0.4', definitions: [Echo], cluster, logLevel: 'error' });
+  return createSystem({ definitions: [Echo], cluster, logLevel: 'error' });
 }
 
 async function asks(inFlight: number): Promise<Bench> {

@@ -26,7 +26,7 @@ function keysOf(client: number): string[] {
 /** Each transaction increments three counters, so their sum counts the committed transactions. */
 async function increments(isOnDisk: boolean): Promise<Bench> {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'error' });
+  const system = await createSystem({ nodes: 3, logLevel: 'error' });
   const storage = isOnDisk ? { directory } : 'memory';
   const store = await start(system, { nodes: system.nodes.slice(1), groups: GROUPS.length, storage });
   const clients = Array.from({ length: TRANSFERS_OUTSTANDING }, (_, client) => keysOf(client));

@@ -36,7 +36,7 @@ const put = (store: Store, key: string): Promise<boolean> => store.put(key, VALU
 const get = (store: Store, key: string): Promise<boolean> => store.get(key).then((value) => value === VALUE);
 
 async function loaded(settings: Settings, keys: number, spareNodes: readonly string[] = []) {
-  const system = await createSystem({ defaults: '0.4', nodes: [...NODES, ...spareNodes], logLevel: 'error' });
+  const system = await createSystem({ nodes: [...NODES, ...spareNodes], logLevel: 'error' });
   const store = await start<string>(system, { nodes: NODES, ...settings });
   for (let first = 0; first < keys; first += LOADED_AT_ONCE) {
     await Promise.all(Array.from({ length: LOADED_AT_ONCE }, (_, n) => store.put(`key-${first + n}`, VALUE)));

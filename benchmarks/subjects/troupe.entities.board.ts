@@ -6,7 +6,7 @@ import { createGateway } from 'troupe/web';
 import { serveFollowers } from '../workloads/followers.ts';
 import { Board } from './troupe.entities.definitions.ts';
 
-const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+const system = await createSystem({ logLevel: 'error' });
 await startEntities(system, { entities: [Board], storage: 'memory' });
 const { ask } = system.entity(Board, 'team');
 await ask.fill(Number(process.argv[2]));

@@ -10,7 +10,6 @@ const SERVER = join(import.meta.dirname, 'troupe.entities.board.ts');
 export const boardFollowers = (name: 'fan-out-1000' | 'view-1000', cards: number): Promise<Bench> =>
   followersBench(name, SERVER, [String(cards)], async (url, authorization, signal) => {
     const { follow } = createClient<typeof gateway>({
-      defaults: '0.4',
       url: `${url}/api`,
       headers: { authorization },
     }).board('team');

@@ -7,7 +7,7 @@ import { createGateway } from 'troupe/web';
 import { Counter } from './troupe.entities.definitions.ts';
 
 const [port, directory] = process.argv.slice(2) as [string, string];
-const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+const system = await createSystem({ logLevel: 'error' });
 await startEntities(system, { entities: [Counter], storage: { directory } });
 const gateway = createGateway(system, {
   authenticate: () => ({ id: 'load' }),

@@ -5,7 +5,7 @@ import { startEntities } from 'troupe/entity';
 import { Conversation, Counter } from './troupe.entities.definitions.ts';
 
 const [port, directory, kind] = process.argv.slice(2) as [string, string, 'counters' | 'conversations'];
-const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+const system = await createSystem({ logLevel: 'error' });
 await startEntities(system, { entities: [Counter, Conversation], storage: { directory } });
 
 const counters: RequestListener = async (request, response) => {

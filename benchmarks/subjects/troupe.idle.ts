@@ -11,7 +11,7 @@ import { Echo } from './troupe.actors.ts';
 
 export const idle: Readonly<Record<string, Prepare>> = {
   async dht() {
-    const system = await createSystem({ defaults: '0.4', nodes: IDLE_NODES, logLevel: 'error' });
+    const system = await createSystem({ nodes: IDLE_NODES, logLevel: 'error' });
     const store = await dht.start(system, { nodes: IDLE_NODES });
     await store.put('key', 'value');
     // A request such as `status` would end the idle period.
@@ -22,7 +22,7 @@ export const idle: Readonly<Record<string, Prepare>> = {
     return idleBench('dht', countRunning, () => system[Symbol.asyncDispose]());
   },
   async lock() {
-    const system = await createSystem({ defaults: '0.4', nodes: IDLE_NODES, logLevel: 'error' });
+    const system = await createSystem({ nodes: IDLE_NODES, logLevel: 'error' });
     const locks = await lock.start(system, { nodes: IDLE_NODES });
     await (await locks.lock('key'))[Symbol.asyncDispose]();
     const countRunning = async () => countAnswers(await locks.status());
@@ -32,7 +32,7 @@ export const idle: Readonly<Record<string, Prepare>> = {
 };
 
 export async function idleNodes(nodes: number): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes, askTimeout: 60_000, logLevel: 'error' });
+  const system = await createSystem({ nodes, askTimeout: 60_000, logLevel: 'error' });
   const running = new Set<string>();
   system.onEvent((event) => event.type === 'node-down' && running.delete(event.node));
   for (const node of system.nodes.slice(1)) {

@@ -10,7 +10,7 @@ const ROWS_PER_CALL = 5_000;
 const PATIENT = { timeout: 60_000 };
 
 export async function largeTable(engine: 'pbft' | 'raft'): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: engine === 'pbft' ? 4 : 3, logLevel: 'error' });
+  const system = await createSystem({ nodes: engine === 'pbft' ? 4 : 3, logLevel: 'error' });
   const nodes = system.nodes.slice(1);
   const { folder: directory, remove } = scratch();
   const options = { nodes, storage: { directory, create: true } };

@@ -41,7 +41,7 @@ export const spawn: Readonly<Record<string, Prepare>> = { create: () => create(S
 export const createOneByOne: Prepare = () => create(1);
 
 async function pingPong(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const ping = await system.spawn(Player);
   const pong = await system.spawn(Player);
   ping.tell.meet(pong);
@@ -55,7 +55,7 @@ async function pingPong(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench>
 }
 
 async function counting(actors: number, flavour: Flavour): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const counters = await Promise.all(Array.from({ length: actors }, () => system.spawn(Counter)));
   const producer = await system.spawn(Producer);
   return {
@@ -68,7 +68,7 @@ async function counting(actors: number, flavour: Flavour): Promise<Bench> {
 }
 
 export async function threadRing(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const ring = await Promise.all(Array.from({ length: RING_ACTORS }, () => system.spawn(Player)));
   for (const [i, member] of ring.entries()) member.tell.meet(ring[(i + 1) % RING_ACTORS]!);
   return {
@@ -78,7 +78,7 @@ export async function threadRing(): Promise<Bench> {
 }
 
 async function big(flavour: 'inc' | 'object'): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const game = new BigGame(
     flavour === 'object'
       ? (to, message) => refs[to]!.tell.object(message)
@@ -94,7 +94,7 @@ async function big(flavour: 'inc' | 'object'): Promise<Bench> {
 }
 
 async function ask(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const echo = await system.spawn(Echo);
   const ways = {
     inc: (n: number) => echo.ask.number(n),
@@ -106,7 +106,7 @@ async function ask(flavour: Exclude<LocalFlavour, 'share'>): Promise<Bench> {
 
 /** Spawns `atOnce` actors before awaiting, which lets them run. The peers also create many actors before any runs. */
 async function create(atOnce: number): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   return {
     run: (count) =>
       tally.time(count, async () => {
@@ -121,7 +121,7 @@ async function create(atOnce: number): Promise<Bench> {
 }
 
 async function idle(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const bench = idleActorBytes({
     create: async (index) => ({ index, ref: await system.spawn(Holder, index) }),
     alive: async ({ index, ref }) => (await ref.ask.get()) === index,

@@ -34,7 +34,7 @@ async function onRedis(): Promise<Bench> {
 
 async function onDisk(): Promise<Bench> {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'error' });
+  const system = await createSystem({ nodes: 3, logLevel: 'error' });
   return cycles(await start(system, { storage: { directory } }), LOCK_CLIENTS, async () => {
     await system[Symbol.asyncDispose]();
     remove();

@@ -8,7 +8,7 @@ import { PaxosTally } from './troupe.paxos.machines.ts';
 
 export const paxos: Readonly<Record<string, Prepare>> = {
   async 'commit-256'() {
-    const system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'error' });
+    const system = await createSystem({ nodes: 3, logLevel: 'error' });
     const handle = await start(system, { machine: PaxosTally, nodes: system.nodes.slice(1), storage: 'memory' });
     const bench = tallyBench((command) => handle.propose(command), PAXOS_OUTSTANDING);
     return { ...bench, close: () => system[Symbol.asyncDispose]() };

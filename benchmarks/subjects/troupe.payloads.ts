@@ -7,7 +7,7 @@ const Checker = defineActor(import.meta, 'Checker', {
 });
 
 export const payloads = payloadWorkloads(async () => {
-  const system = await createSystem({ defaults: '0.4', nodes: 1, slowHandler: 60_000 });
+  const system = await createSystem({ nodes: 1, slowHandler: 60_000 });
   const checker = await system.spawn(Checker, undefined, { node: 'n1' });
   return { ask: (delivery) => checker.ask.check(delivery), close: () => system[Symbol.asyncDispose]() };
 });

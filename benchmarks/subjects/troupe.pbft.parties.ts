@@ -40,7 +40,7 @@ function partyOptions({ self, keys, authentication, ports }: PartySetup) {
 export async function startParty(setup: PartySetup) {
   const { self, keys, authentication, servers } = setup;
   const cluster = servers === undefined ? {} : { cluster: nats({ servers, name: 'bench', process: self }) };
-  const system = await createSystem({ defaults: '0.4', ...cluster, logLevel: 'error' });
+  const system = await createSystem({ ...cluster, logLevel: 'error' });
   const common = { machine: Tally, storage: 'memory', authentication } as const;
   if (servers !== undefined) return { system, handle: await start(system, { ...common, keys, processes: NAMES }) };
   return { system, handle: await start(system, { ...common, ...partyOptions(setup) }) };

@@ -18,7 +18,7 @@ export const pbft: Readonly<Record<string, Prepare>> = {
 };
 
 async function commands(load: PbftLoad): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: load.replicas, logLevel: 'error' });
+  const system = await createSystem({ nodes: load.replicas, logLevel: 'error' });
   const nodes = system.nodes.slice(1);
   const options = { machine: Tally, keys: generateKeys({ nodes }), authentication: load.authentication };
   const handles = [await start(system, { ...options, nodes, storage: 'memory' })];
@@ -28,7 +28,7 @@ async function commands(load: PbftLoad): Promise<Bench> {
 }
 
 async function viewChange(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 4, logLevel: 'error' });
+  const system = await createSystem({ nodes: 4, logLevel: 'error' });
   return {
     close: () => system[Symbol.asyncDispose](),
     async run(count) {

@@ -16,7 +16,7 @@ export const Jobs = defineQueue<Job>(import.meta, 'Jobs');
 export async function join(role: ClusterRole, connectionString: string, servers: readonly string[]) {
   const common = { name: 'bench', role };
   const cluster = servers.length > 0 ? nats({ ...common, servers }) : postgres({ ...common, connectionString });
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'error', cluster });
+  const system = await createSystem({ nodes: 'inline', logLevel: 'error', cluster });
   return { system, queues: await start(system, { queues: [Jobs], storage: { postgres: { connectionString } } }) };
 }
 

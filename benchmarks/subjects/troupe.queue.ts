@@ -23,7 +23,7 @@ export async function postgresJobs(hasKeys: boolean): Promise<Bench> {
 }
 
 async function prepare(storage: StartOptions['storage'], hasKeys: boolean, cleanUp: () => unknown): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'error' });
+  const system = await createSystem({ nodes: 'inline', logLevel: 'error' });
   const queues = await start(system, { queues: [Jobs], storage });
   let handled = 0;
   queues.consume(Jobs, async () => void handled++, { concurrency: JOBS_IN_FLIGHT });

@@ -11,7 +11,7 @@ const PROGRAM = {
     import { createSystem } from 'troupe';
     import { KeyValueStore, start } from 'troupe/raft';
     import { Store } from './store.js';
-    await using system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'error' });
+    await using system = await createSystem({ nodes: 3, logLevel: 'error' });
     await using handle = await start(system, { machine: Store, nodes: ['n1', 'n2', 'n3'], storage: 'memory' });
     using store = new KeyValueStore(handle);
     await store.put('key', 7);

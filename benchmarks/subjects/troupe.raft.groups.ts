@@ -45,7 +45,7 @@ const keys = Array.from({ length: GROUPS }, (_, n) => `group-${n}`);
 
 /** A group counts as handled if it has a leader at the end of the measurement. */
 export async function idleGroups(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 3 });
+  const system = await createSystem({ nodes: 3 });
   const members = await spawnGroup(system, Groups, {
     group: 'groups',
     members: { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } },

@@ -58,7 +58,6 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
   const { folder: directory, remove } = scratch();
   if (isOnDisk) await bootstrap({ name: 'BenchStore', nodes: NODES, directory });
   const system = await createSystem({
-    defaults: '0.4',
     nodes: NODES.map((name) => ({ name, ...node })),
     logLevel: 'error',
   });
@@ -80,7 +79,7 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
 }
 
 async function oneThreadCluster(): Promise<Cluster> {
-  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  const system = await createSystem({ logLevel: 'error' });
   const handle = await start(system, {
     machine: BenchStore,
     nodes: { a: 'main', b: 'main', c: 'main' },
@@ -133,7 +132,7 @@ function settling(bench: Bench): Bench {
 }
 
 async function commandsInMemory(outstanding: number): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: NODES, logLevel: 'error' });
+  const system = await createSystem({ nodes: NODES, logLevel: 'error' });
   const handle = await start(system, { machine: BenchTally, nodes: NODES, storage: 'memory' });
   return settling({
     ...tallyBench((command) => handle.propose(command), outstanding),

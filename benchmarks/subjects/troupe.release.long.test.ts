@@ -7,7 +7,7 @@ import { findPackageJSON } from 'node:module';
 import { readFileSync } from 'node:fs';
 import { createSystem } from 'troupe';
 import { Echo } from './troupe.actors.ts';
-await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+await using system = await createSystem({ nodes: 1 });
 const echo = await system.spawn(Echo, undefined, { node: 'n1' });
 const versionOf = (name) => JSON.parse(readFileSync(findPackageJSON(import.meta.resolve(name)), 'utf8')).version;
 const versions = ['troupe', 'troupe/dht', '@troupe/actors', '@troupe/dht'].map(versionOf);

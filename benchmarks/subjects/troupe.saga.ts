@@ -14,7 +14,7 @@ export const saga: Readonly<Record<string, Prepare>> = {
 
 async function prepare(nodes: string[], placement: { node: string } | { nodes: string[] }): Promise<Bench> {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ defaults: '0.4', nodes, logLevel: 'error' });
+  const system = await createSystem({ nodes, logLevel: 'error' });
   const sagas = await start(system, { saga: FiveSteps, storage: { directory }, ...placement });
   let nextId = 0;
   return {

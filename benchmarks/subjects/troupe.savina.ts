@@ -35,7 +35,7 @@ export const savinaWithAsks: Readonly<Record<string, Prepare>> = {
 type Run = Bench['run'];
 
 async function onTwoThreads(prepare: (system: System) => Run | Promise<Run>): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'error', askTimeout: 120_000 });
+  const system = await createSystem({ nodes: 2, logLevel: 'error', askTimeout: 120_000 });
   return { run: await prepare(system), close: () => system[Symbol.asyncDispose]() };
 }
 

@@ -158,7 +158,7 @@ function actors(kind: 'hit' | 'hitAsync'): Bench {
   let handled = 0;
   const simulation = defineActorSimulation({
     name: 'players',
-    options: { defaults: '0.4' },
+    options: {},
     nodes: SIMULATED_NODES,
     faults: { processes: { crashes: () => 0 } },
     safetyTicks: 10_000,

@@ -88,7 +88,7 @@ class Observed {
 }
 
 async function underLoad(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: LOAD_NODES });
+  const system = await createSystem({ nodes: LOAD_NODES });
   const all = await players(system, LOAD_ACTORS);
   const nodes = system.nodes.slice(1);
   const metronomes = await Promise.all(nodes.map((node) => system.spawn(Metronome, undefined, { node })));
@@ -146,7 +146,7 @@ async function pauses(system: System): Promise<(during: () => Promise<unknown>) 
 }
 
 async function besideMany(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const system = await createSystem({ nodes: 1 });
   await players(system, MANY_ACTORS);
   const longest = await pauses(system);
   return {
@@ -166,7 +166,7 @@ async function besideMany(): Promise<Bench> {
 }
 
 async function besideLarge(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const system = await createSystem({ nodes: 1 });
   const large = await system.spawn(Large, LARGE_ENTRIES, { node: 'n1', name: 'large' });
   const longest = await pauses(system);
   return {
@@ -199,7 +199,7 @@ async function besideLarge(): Promise<Bench> {
 }
 
 async function sized(name: string, nodes: number, actors: number, messages: number): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes });
+  const system = await createSystem({ nodes });
   const all = await players(system, actors);
   if (messages > 0) {
     const holders = all.filter((_, at) => at % (actors / 1_000) === 0);

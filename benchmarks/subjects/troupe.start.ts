@@ -19,7 +19,7 @@ const PROGRAM = {
   'main.js': `
     import { createSystem } from 'troupe';
     import { Echo } from './echo.js';
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     const echo = await system.spawn(Echo, undefined, { node: 'n1' });
     replied(await echo.ask.echo(7));`,
 };
@@ -30,7 +30,7 @@ export const packedFirstReply: Prepare = () => firstReply({ files: PROGRAM, inst
 /** The stop time includes ending the threads. The nodes' counters confirm that every actor stopped. */
 export const stopOnThreads: Prepare = () => ({
   async run(count) {
-    const system = await createSystem({ defaults: '0.4', nodes: 2 });
+    const system = await createSystem({ nodes: 2 });
     const workers = system.nodes.slice(1);
     // Load the module first, so that the spawn time does not include it.
     for (const node of workers) await system.stop(await system.spawn(Holder, 0, { node }));
@@ -56,7 +56,7 @@ function nodeStart(name: string): Bench {
     async run(count) {
       let answered = 0;
       const started = performance.now();
-      const system = await createSystem({ defaults: '0.4', nodes: count });
+      const system = await createSystem({ nodes: count });
       const milliseconds = performance.now() - started;
       const answers = async () => {
         for (const node of system.nodes.slice(1)) {

@@ -7,7 +7,7 @@ const slugTask = defineTask(import.meta, 'slug', slug);
 const sequenceTask = defineTask(import.meta, 'stepSequence', stepSequence);
 
 export const tasks = taskWorkloads(async () => {
-  const system = await createSystem({ defaults: '0.4', compute: { threads: POOL_THREADS } });
+  const system = await createSystem({ compute: { threads: POOL_THREADS } });
   return {
     slug: (title) => system.compute(slugTask, title),
     stepSequence: (steps) => system.compute(sequenceTask, steps),

@@ -75,7 +75,7 @@ async function counting(
   options: CausalityOptions = {},
   setUp?: (system: System) => Promise<void>,
 ): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1, ...options });
+  const system = await createSystem({ nodes: 1, ...options });
   await setUp?.(system);
   const counters = [await system.spawn(Counter, undefined, THERE)];
   const producer = await system.spawn(Producer, undefined, HERE);
@@ -93,7 +93,7 @@ async function server(system: System) {
 }
 
 async function pingPong(timeEach: boolean, options: CausalityOptions = {}): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1, ...options });
+  const system = await createSystem({ nodes: 1, ...options });
   const serving = await server(system);
   return {
     async run(count) {
@@ -107,7 +107,7 @@ async function pingPong(timeEach: boolean, options: CausalityOptions = {}): Prom
 }
 
 async function flooded(): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1, slowHandler: 60_000 });
+  const system = await createSystem({ nodes: 1, slowHandler: 60_000 });
   const counter = await system.spawn(Counter, undefined, THERE);
   const sleeper = await system.spawn(Sleeper, undefined, THERE);
   const handled = () => system.counters().get('n1')?.ended ?? 0;
@@ -126,7 +126,7 @@ async function flooded(): Promise<Bench> {
 }
 
 async function echo(): Promise<EchoAsk> {
-  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const system = await createSystem({ nodes: 1 });
   const there = await system.spawn(Echo, undefined, THERE);
   return { ask: (n) => there.ask.number(n), close: () => close(system) };
 }

@@ -43,7 +43,7 @@ export const postgresWorkflow: Readonly<Record<string, Prepare>> = {
 };
 
 async function bench(storage: StartOptions['storage'], cleanUp: () => unknown): Promise<Bench> {
-  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  const system = await createSystem({ logLevel: 'error' });
   const workflows = await start(system, { workflows: [ThreeSteps], storage });
   return threeSteps(
     (id, input) => workflows.run(ThreeSteps, input, { id }),
@@ -56,7 +56,7 @@ async function bench(storage: StartOptions['storage'], cleanUp: () => unknown): 
 
 async function polling(entries: number): Promise<Bench> {
   const { folder: directory, remove } = scratch();
-  const system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  const system = await createSystem({ logLevel: 'error' });
   const workflows = await start(system, { workflows: [Poll], storage: { directory } });
   let steps = 0;
   /** Makes a call for each run, and waits until each has taken a step. */

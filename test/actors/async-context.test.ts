@@ -49,7 +49,7 @@ onEveryHost("an actor on the caller's thread sees no AsyncLocalStorage store", {
 
 it('an actor does not see the store of the code that created its system', async () => {
   sightings.splice(0);
-  await using system = await request.run('creator', () => createSystem({ defaults: '0.4' }));
+  await using system = await request.run('creator', () => createSystem());
   await (await system.spawn(Onlooker)).ask.awaiting();
   expect(sightings.map(([, store]) => store)).toEqual([undefined, undefined, undefined, undefined]);
 });
@@ -71,7 +71,7 @@ it.each([[[]], [['--no-async-context-frame']]])(
           fromSelf: (state, _payload, ctx) => void (state.isFromSelf = ctx.sender === ctx.self),
           state: (state) => state,
         };
-        await using system = await createSystem({ defaults: '0.4' });
+        await using system = await createSystem();
         const actor = await system.spawn(defineActor({ url: 'test:' }, 'A', { init: () => ({}), on }));
         console.log(await actor.ask.sync(), await actor.ask.later(), await actor.ask.state());
       });`;

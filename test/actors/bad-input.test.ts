@@ -58,7 +58,6 @@ onEveryHost('bad input', { supervision: { intensity: 1_000 } }, (stage) => {
 
   it('a ref from another system is rejected, with the path', async () => {
     await using other = await createSystem({
-      defaults: '0.4',
       nodes: stage.isThreaded ? 1 : 'inline',
       logLevel: 'fatal',
     });
@@ -266,7 +265,7 @@ describe('a system', () => {
     [1, throwing()],
   ] as const)('on %s keeps running if its logger throws, and warns once', async (nodes, logger) => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    await using system = await createSystem({ defaults: '0.4', nodes, logger: logger as Logger, handleSigterm: false });
+    await using system = await createSystem({ nodes, logger: logger as Logger, handleSigterm: false });
     const careless = await system.spawn(Careless);
     for (let time = 0; time < 2; time++)
       await expect(careless.ask.crash()).rejects.toMatchObject({ message: 'crashed' });
@@ -278,7 +277,7 @@ describe('a system', () => {
   it.each(['inline', 1] as const)('on %s treats an undefined option as omitted', async (nodes) => {
     const none = undefined as never;
     const given = { askTimeout: none, slowMessage: none, drainTimeout: none, supervision: { intensity: none } };
-    await using system = await createSystem({ defaults: '0.4', ...given, nodes, handleSigterm: false });
+    await using system = await createSystem({ ...given, nodes, handleSigterm: false });
     const careless = await system.spawn(Careless);
     expect(await careless.ask.ping()).toBe('pong');
     expect(await careless.ask.call({ method: 'sleep', args: [1] })).toBeUndefined();

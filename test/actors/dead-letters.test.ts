@@ -249,7 +249,7 @@ onEveryHost('large dead letters', {}, (stage) => {
 });
 
 it('a tell to a node that is down is still validated and copied, so it is replayed as it was sent', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1', restarts: 0 }], logger: SILENT });
+  await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }], logger: SILENT });
   const gone = await system.spawn(Worker, undefined, { node: 'n1' });
   const next = await system.spawn(Worker, undefined, { node: 'main' });
   await system.kill('n1');
@@ -265,7 +265,6 @@ it.each(['none', 'unbegun'] as const)(
   'a dead letter to a permanently down node has its sender, with redeliver: %s',
   async (redeliver) => {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: [{ name: 'n1', restarts: 0, redeliver }, 'n2'],
       logger: SILENT,
     });

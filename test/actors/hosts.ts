@@ -69,7 +69,6 @@ export function onEveryHost(title: string, options: CreateOptions, suite: (stage
     beforeAll(async () => {
       const logger = { ...SILENT, warn: (_fields: unknown, text?: string) => void stage.warnings.push(text) };
       stage.system = await createSystem({
-        defaults: '0.4',
         logger,
         handleSigterm: false,
         ...options,

@@ -204,7 +204,7 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
 });
 
 it('a spawn that is not awaited before the system stops says so', async () => {
-  const system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal', handleSigterm: false });
+  const system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false });
   const spawning = system.spawn(Worker, undefined, { node: 'n1' }).catch((error: Error) => error.message);
   await system[Symbol.asyncDispose]();
   expect(await spawning).toBe('The system stopped before the actor had started. Await the promise that spawn returns.');
@@ -212,7 +212,7 @@ it('a spawn that is not awaited before the system stops says so', async () => {
 
 it('inspecting a system, a ref or a context prints one short line', async () => {
   const Shown = defineActor(import.meta, 'Shown', { init, on: { context: (_state, _none, ctx) => inspect(ctx) } });
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal', handleSigterm: false });
+  await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false });
   const shown = await system.spawn(Shown, undefined, { name: 'shown' });
   expect(inspect({ system, shown })).toBe('{ system: System<main>, shown: Ref<main/shown> }');
   expect(await shown.ask.context()).toBe('Context<main/shown>');

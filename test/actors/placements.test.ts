@@ -12,7 +12,7 @@ import { type Call, Callee, CONVERTED, calleeTask, Money, OutOfStock, UNSENDABLE
 
 type Send = (call: Call, options?: Pick<AskOptions, 'signal'>) => Promise<unknown>;
 
-const OPTIONS = { defaults: '0.4', askTimeout: 50_000, logLevel: 'fatal', handleSigterm: false } as const;
+const OPTIONS = { askTimeout: 50_000, logLevel: 'fatal', handleSigterm: false } as const;
 
 const sendTo =
   (ref: RefOf<typeof Callee>): Send =>

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { double, Price, Prices, Till, TooExpensive } from './fixtures/priced.ts';
 import { SILENT } from './hosts.ts';
 
-const options = { defaults: '0.4' as const, nodes: 1, logger: SILENT, handleSigterm: false };
+const options = { nodes: 1, logger: SILENT, handleSigterm: false };
 
 it('instances reach a thread as spawn arguments, payloads and errors, also while it restarts', async () => {
   await using system = await createSystem(options);
@@ -41,7 +41,7 @@ it('instances can be stored, compared and snapshotted by a Raft group', async ()
 });
 
 it('options of the wrong type are rejected without being expanded', async () => {
-  await using system = await createSystem({ defaults: '0.4', logger: SILENT, handleSigterm: false });
+  await using system = await createSystem({ logger: SILENT, handleSigterm: false });
   let doubling: unknown = [];
   for (let level = 0; level < 60; level++) doubling = [doubling, doubling];
   const bad = doubling as never;
@@ -57,7 +57,7 @@ it('options of the wrong type are rejected without being expanded', async () => 
 });
 
 it('a Raft group rejects a deep command or a huge query with a short message', async () => {
-  await using system = await createSystem({ defaults: '0.4', logger: SILENT, handleSigterm: false });
+  await using system = await createSystem({ logger: SILENT, handleSigterm: false });
   await using handle = await start(system, { machine: Prices, nodes: ['main'], storage: 'memory' });
   let deep: unknown = 1;
   for (let level = 0; level < 100_000; level++) deep = { deep };

@@ -8,8 +8,7 @@ describe.each([
   { name: 'inline', nodes: 'inline', node: 'main' },
   { name: 'threads', nodes: 1, node: 'n1' },
 ] as const)('a resource, $name', ({ nodes, node }) => {
-  const create = (options?: CreateOptions) =>
-    createSystem({ defaults: '0.4', nodes, logger: SILENT, handleSigterm: false, ...options });
+  const create = (options?: CreateOptions) => createSystem({ nodes, logger: SILENT, handleSigterm: false, ...options });
 
   it('of an actor is closed after the stopped hook, and one of a node after all actors', async () => {
     const { file, lines } = linesFile();
@@ -63,14 +62,14 @@ describe.each([
 
 it('the resources of a node are closed when it is removed', async () => {
   const { file, lines } = linesFile();
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, logger: SILENT, handleSigterm: false });
+  await using system = await createSystem({ nodes: 1, logger: SILENT, handleSigterm: false });
   await (await system.spawn(Client, file, { node: 'n1' })).ask.use(['node', 'pool']);
   await system.removeNode('n1');
   expect(lines()).toEqual(['open pool', 'stopped', 'close pool']);
 });
 
 it('a resource that never closes does not block a drain', async () => {
-  const system = await createSystem({ defaults: '0.4', logger: SILENT, handleSigterm: false });
+  const system = await createSystem({ logger: SILENT, handleSigterm: false });
   await (await system.spawn(Client, linesFile().file)).ask.use(['node', 'stuck']);
   expect((await system.drain(10)).unfinished).toEqual([{ name: 'main/node', reason: 'timeout' }]);
 });

@@ -14,7 +14,7 @@ async function retry(call: () => Promise<unknown>): Promise<string[] | undefined
 }
 
 it('a loop that retries an immediately rejected ask lets the event loop run', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const [stopped, cart] = [await system.spawn(Cart), await system.spawn(Cart)];
   await system.stop(stopped);
   expect(await retry(() => stopped.ask.add())).toEqual(['TROUPE_DEAD_REF']);

@@ -83,7 +83,7 @@ it('holds for any producers, placements, overflow rules, busy threads and stops'
 it('holds for a consumer in another process', async () => {
   const main = ({ name }: { name: string }): Promise<System> => {
     const cluster = nats({ servers: 'broker:4222', name: 'rows', process: name });
-    return createSystem({ defaults: '0.4', cluster, definitions: [Sink], nodes: 2 });
+    return createSystem({ cluster, definitions: [Sink], nodes: 2 });
   };
   const holds = async (program: Program): Promise<void> => {
     await simulateProcesses({ processes: replicas(['a', 'b'], main), seed: program.seed }, async (world) => {

@@ -148,7 +148,7 @@ onEveryHost('routers', {}, (stage) => {
     });
 
     it('rejects pending ready() calls when it is closed or its system stops', async () => {
-      const system = await createSystem({ defaults: '0.4', nodes: stage.isThreaded ? 1 : 'inline', logger: SILENT });
+      const system = await createSystem({ nodes: stage.isThreaded ? 1 : 'inline', logger: SILENT });
       const [closed, open] = [system.router('nobody', 'random'), system.router('nobody', 'random')];
       const waiting = expect(closed.ready()).rejects.toMatchObject({ code: 'TROUPE_NO_ROUTEE' });
       closed.close();

@@ -5,7 +5,7 @@ import { running } from '../threads/running.ts';
 const Echo = defineActor(import.meta, 'Echo', { init: () => ({}), on: { echo: (_state, value: object) => value } });
 
 it('warns once of a hash key that is undefined, and still delivers', async () => {
-  await using run = await running({ defaults: '0.4', nodes: 'inline' });
+  await using run = await running({ nodes: 'inline' });
   const key = (payload: { id: string }) => payload.id;
   const router = run.system.router([await run.system.spawn(Echo)], { by: 'consistent-hash', key });
   const warnings = () => run.log.filter(({ text }) => text?.includes('key function'));

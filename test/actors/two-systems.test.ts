@@ -21,7 +21,7 @@ const Traveller = defineActor(import.meta, 'Traveller', {
   },
 });
 
-const start = (nodes: 'inline' | 1) => createSystem({ defaults: '0.4', nodes, logger: SILENT, handleSigterm: false });
+const start = (nodes: 'inline' | 1) => createSystem({ nodes, logger: SILENT, handleSigterm: false });
 
 it.each(['main', 'n1'])('a message to an actor of another system, on %s, has no sender there', async (node) => {
   await using home = await start('inline');

@@ -64,7 +64,7 @@ describe.each([durableFifo(), durableTotalOrder()])('a core on $name', (lower) =
 });
 
 it('a failed checkpoint degrades health until one succeeds', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await using handle = await List.start(system, {
     nodes: { a: 'main' },
     storage: 'memory',

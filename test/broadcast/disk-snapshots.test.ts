@@ -26,7 +26,6 @@ export const Counter = defineService(import.meta, 'Counter', stack(counter, dura
 const processes = ['a', 'b', 'c'];
 const main = async ({ name }: { name: string }) => {
   const system = await createSystem({
-    defaults: '0.4',
     cluster: nats({ servers: 'broker:4222', name: 'test', process: name }),
   });
   return { system, handle: await Counter.start(system, { processes, storage: { directory: '/data', join: true } }) };

@@ -10,7 +10,6 @@ const processes = ['a', 'b', 'c'];
 it.each([Reliable, Causal, Total])('$name keeps every accepted note through power losses', async (Board) => {
   const main = async ({ name }: { name: string }) => {
     const system = await createSystem({
-      defaults: '0.4',
       cluster: nats({ servers: 'nats://127.0.0.1', name: 'boards', process: name }),
     });
     return await Board.start(system, { processes, storage: { directory: '/data' }, options: { logEntriesMax: 16 } });
@@ -35,7 +34,7 @@ it.each([Reliable, Causal, Total])('$name keeps every accepted note through powe
 it('a service on a crash-stop stack reports that its restarted members have left', async () => {
   const options = { nodes: { a: 'main', b: 'main' }, storage: { directory: testDirectory() } };
   const patiently = { timeout: 20_000 };
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   {
     await using _first = await CrashStop.start(system, options);
     expect((await system.health(patiently)).parts.find(({ type }) => type === 'group')?.state).toBe('ok');

@@ -5,7 +5,7 @@ import { createSystem } from 'troupe';
 import { keyvStore, start } from 'troupe/cache';
 import { afterAll, expect, it } from 'vitest';
 
-const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+const system = await createSystem({ nodes: 'inline' });
 const cache = await start(system, { nodes: { a: 'main', b: 'main', c: 'main' }, near: true });
 afterAll(() => system[Symbol.asyncDispose]());
 

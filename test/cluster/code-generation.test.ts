@@ -25,7 +25,7 @@ describe.skipIf(!hasNatsServer())('a process in a cluster (needs nats-server)', 
     onTestFinished(() => void vi.unstubAllGlobals());
     const compiled = () => new Set(sources.join().match(/\w+Marker/g));
 
-    await using alone = await createSystem({ defaults: '0.4', handleSigterm: false });
+    await using alone = await createSystem({ handleSigterm: false });
     await (await alone.spawn(Counter)).ask.echo(valueWith('localMarker'));
     expect(compiled()).toEqual(new Set(['localMarker']));
 

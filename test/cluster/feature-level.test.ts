@@ -9,7 +9,7 @@ import mesh, { type MeshWorld, untilConnected } from './fixtures/mesh.sim.ts';
 import { eventually, newCluster, processesOf, sharedBroker } from './fixtures/systems.ts';
 
 it('uses new formats without a cluster', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  await using system = await createSystem({ nodes: 'inline' });
   expect([clusterSupports(system, '0.7'), clusterSupports(system.kernel, '0.7')]).toEqual([true, true]);
 });
 

@@ -17,7 +17,6 @@ const Doubling = saga.defineSaga(
 /** Resolves with a function that uses every service, on members that run on a worker. */
 async function main({ name }: SimulatedProcess) {
   const system = await createSystem({
-    defaults: '0.4',
     nodes: 1,
     cluster: nats({ servers: 'nats.invalid', name: 'shop', process: name }),
   });
@@ -43,7 +42,6 @@ it.each(['a', 'b', 'c'] as const)(
     const { violation } = await runProcesses(
       {
         name: 'services',
-        defaults: '0.4',
         processes: { a: main, b: main, c: main },
         faults: false,
         safetyTicks: 100_000,

@@ -166,7 +166,7 @@ describe('a simulated cluster', { timeout: 120_000 }, () => {
   it('rejects a second process with the same name, and a process above the connection limit', async () => {
     const join = (world: MeshWorld, process: string) => {
       const cluster = nats({ servers: 'nats.invalid', name: 'mesh', process });
-      return world.call('a', () => createSystem({ defaults: '0.4', cluster }).catch(codeOf));
+      return world.call('a', () => createSystem({ cluster }).catch(codeOf));
     };
     await check(async (world) => expect(await join(world, 'b')).toBe('TROUPE_CLUSTER_NAME_TAKEN'));
     await check(async (world) => expect(await join(world, 'd')).toBe('TROUPE_CLUSTER_UNREACHABLE'), {

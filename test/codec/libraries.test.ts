@@ -9,7 +9,7 @@ import { z } from 'zod';
 import { simulateActors } from '../simulate.ts';
 import { Client } from './fixtures/libraries.ts';
 
-const system = await createSystem({ defaults: '0.4', nodes: 1, askTimeout: 60_000, logLevel: 'fatal' });
+const system = await createSystem({ nodes: 1, askTimeout: 60_000, logLevel: 'fatal' });
 const client = await system.spawn(Client, undefined, { node: 'n1' });
 afterAll(() => system[Symbol.asyncDispose]());
 

@@ -12,7 +12,7 @@ const both = (hooks: string) => ({ a: hooks, b: hooks });
 
 async function setUp(systemOptions: CreateOptions = {}) {
   const folder = testDirectory();
-  const system = await createSystem({ defaults: '0.4', logLevel: 'fatal', ...systemOptions });
+  const system = await createSystem({ logLevel: 'fatal', ...systemOptions });
   const file = join(folder, 'hooks');
   const directory = join(folder, 'data');
   return {
@@ -66,7 +66,7 @@ describe.each(['two-phase', 'three-phase'] as const)('%s commit with participant
       [1, 2].map((id) => ({ reason: { code: 'TROUPE_COMMIT_OUTCOME_UNKNOWN', data: { id } } })),
     );
     await test.release();
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await using second = await commit.start(system, test.options);
     await resolved(second);
     expect(hooksIn(file)).toEqual({

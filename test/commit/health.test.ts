@@ -11,7 +11,7 @@ const Hanging = defineParticipant(import.meta, 'Hanging', {
 });
 
 it('reports a commit hook that hangs, until it finishes', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal', handleSigterm: false });
+  await using system = await createSystem({ logLevel: 'fatal', handleSigterm: false });
   const participants = { slow: Hanging };
   const coordinator = await start(system, { nodes: ['main'], storage: 'memory', participants, timeout: 60_000 });
   const part = async (stuckAfter: number) =>

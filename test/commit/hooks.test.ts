@@ -26,7 +26,7 @@ const down = (): Promise<never> => Promise.reject(new Error('connection refused'
 const inline = { nodes: ['main'], storage: 'memory' } as const;
 
 async function running() {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   onTestFinished(() => system[Symbol.asyncDispose]());
   /** Returns the result or the error of a call, or `'pending'`, after some virtual time. */
   const after = async <T>(delay: number, call: Promise<T>): Promise<T> => {
@@ -134,7 +134,7 @@ it('gives the hooks an id that differs between logs', async () => {
   const ids: string[] = [];
   for (const hook of ['a prepare', 'b commit']) behaviours[hook] = ({ globalId }) => ids.push(globalId);
   for (const _program of [1, 2]) {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const coordinator = await commit.start(system, { ...inline, participants: { a: Scripted, b: Scripted } });
     await coordinator.run({ a: 1, b: 1 }, { timeout: Infinity });
   }
@@ -146,7 +146,6 @@ it('gives the hooks an id that differs between logs', async () => {
 it.each([1, 2])('keeps a vote when its machine loses power right after the decision (seed %i)', async (seed) => {
   const main = async ({ name }: { name: string }) => {
     const system = await createSystem({
-      defaults: '0.4',
       cluster: nats({ servers: '127.0.0.1:4222', name: 'votes', process: name }),
     });
     const participants = { a: { definition: Scripted, process: 'a' }, b: { definition: Scripted, process: 'b' } };
@@ -155,7 +154,6 @@ it.each([1, 2])('keeps a vote when its machine loses power right after the decis
   let outcome: unknown;
   const simulation = defineProcessSimulation({
     name: 'durable-votes',
-    defaults: '0.4',
     processes: { a: main, b: main },
     faults: false,
     async run(world) {

@@ -45,7 +45,6 @@ async function appendOrRead(
 it('a store is strictly serializable while the threads of its Raft members are killed or hang', async () => {
   const folder = testDirectory();
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: nodes.map((name) => ({ name, restarts: FAULTS })),
     logLevel: 'fatal',
   });

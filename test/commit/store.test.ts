@@ -6,7 +6,7 @@ import { Client } from './fixtures/participants.ts';
 
 const inline = { nodes: ['main'], storage: 'memory' } as const;
 const patiently = { timeout: 120_000 };
-const quiet = { defaults: '0.4', logLevel: 'fatal' } as const;
+const quiet = { logLevel: 'fatal' } as const;
 
 describe('a transactional store', () => {
   it('reads its own writes, copies values, and writes nothing if the function throws', async () => {

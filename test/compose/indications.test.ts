@@ -80,7 +80,7 @@ it('an indication passes through withSnapshots to a stacked core, and is dropped
 });
 
 it('a handle subscribes to the indications', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   await using handle = await Bell.start(system, { nodes: { a: 'main', b: 'main' }, storage: 'memory' });
   const { promise, resolve } = Promise.withResolvers<[Ring, string]>();
   await using _subscription = await handle.subscribe((ring, member) => resolve([ring, member]));

@@ -14,7 +14,7 @@ const DATE = new Date(5);
 const PATIENT = { timeout: 60_000 };
 
 async function party({ name }: { name: string }) {
-  const system = await createSystem({ defaults: '0.4' });
+  const system = await createSystem();
   const key = keys.privateKeys[names.indexOf(name)] as NamedKeys;
   return { handle: await OnPbft.start(system, { roster, key, storage: { directory: '/data' } }) };
 }

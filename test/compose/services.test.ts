@@ -10,7 +10,7 @@ import { OnPbft as RenamedOnPbft } from './fixtures/renamed.ts';
 import { bank, OnBroadcast, OnPaxos, OnPbft, OnRaft, Tally, tally } from './fixtures/services.ts';
 
 it.each([OnRaft, OnPaxos, OnPbft, OnBroadcast] as (typeof OnRaft)[])('one table runs $name', async (Bank) => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
   const keys = Bank.name === OnPbft.name && { keys: generateKeys({ nodes: Object.keys(nodes) }) };
   const options = { nodes, storage: { directory: testDirectory() }, ...keys };
@@ -39,7 +39,7 @@ it('PBFT rejects a store whose handler was renamed, rather than skip its calls',
   const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
   const options = { nodes, storage: { directory: testDirectory() }, keys: generateKeys({ nodes: Object.keys(nodes) }) };
   const add = async (Bank: typeof OnPbft) => {
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await using handle = await Bank.start(system, options);
     return await handle.ask.add(1);
   };
@@ -74,7 +74,6 @@ it('a protocol across processes survives a power loss, rebuilds a store, and rep
     (join: boolean) =>
     async ({ name }: { name: string }) => {
       const system = await createSystem({
-        defaults: '0.4',
         cluster: nats({ servers: 'nats://127.0.0.1', name: 'tally', process: name }),
       });
       return { system, handle: await Tally.start(system, { processes, storage: { directory: '/data', join } }) };

@@ -123,7 +123,7 @@ it('parts on disk survive a power loss, and a lost store is rebuilt', async () =
     (join: boolean) =>
     async ({ name }: { name: string }) => {
       const cluster = nats({ servers: 'nats://127.0.0.1', name: 'counter', process: name });
-      const system = await createSystem({ defaults: '0.4', cluster });
+      const system = await createSystem({ cluster });
       return await Counter.start(system, { processes, storage: { directory: '/data', join } });
     };
   await simulateProcesses({ processes: replicas(processes, main(false)) }, async (world) => {
@@ -143,7 +143,7 @@ it('parts on disk survive a power loss, and a lost store is rebuilt', async () =
 });
 
 it('a protocol with snapshots is a service with typed calls', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await using handle = await Recorded.start(system, { nodes: { a: 'main', b: 'main' }, storage: 'memory' });
   expectTypeOf(handle.ask.add).returns.resolves.toEqualTypeOf<number>();
   expect(await handle.ask.add(2)).toBe(2);
@@ -151,7 +151,7 @@ it('a protocol with snapshots is a service with typed calls', async () => {
 });
 
 it("a table's dates and buffers pass through a generator, also when it is replayed", async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await using handle = await Calendar.start(system, { nodes: { a: 'main' }, storage: 'memory' });
   const day = new Date(5);
   expect(await handle.ask.book(day)).toStrictEqual({ day, code: Buffer.from('ok') });

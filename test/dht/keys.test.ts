@@ -74,7 +74,6 @@ describe('listing keys', () => {
 
 it('lists and reads values that together exceed the size of a message', async () => {
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: [{ name: 'n1', hangTimeout: false }],
     logLevel: 'fatal',
   });
@@ -86,11 +85,11 @@ it('lists and reads values that together exceed the size of a message', async ()
 }, 120_000);
 
 it('restores the keys of a store in memory from a system snapshot', async () => {
-  await using first = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal' });
+  await using first = await createSystem({ nodes: 'inline', logLevel: 'fatal' });
   await using store = await start(first, { nodes: { a: 'main', b: 'main', c: 'main' }, partitions: 16 });
   await store.put('key', 'old');
   const restore = await first.snapshot({ whenIdle: true });
-  await using second = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal', restore });
+  await using second = await createSystem({ nodes: 'inline', logLevel: 'fatal', restore });
   await using restored = await attach(second);
   expect(await restored.get('key')).toBe('old');
   await restored.put('key', 'new');

@@ -24,7 +24,7 @@ const main =
   (options: StartOptions) =>
   async ({ name }: { name: string }): Promise<App> => {
     const cluster = nats({ servers: '127.0.0.1:4222', name: 'shop', process: name });
-    const system = await createSystem({ defaults: '0.4', cluster });
+    const system = await createSystem({ cluster });
     const starting = start(system, { ...OPTIONS, ...options });
     return { system, outcome: await codeOf(starting), store: await starting.catch(() => undefined as never) };
   };

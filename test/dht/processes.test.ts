@@ -14,7 +14,6 @@ const ALL = { r: 3, level: 'read-your-writes' } as const;
 
 async function open(process: string, listed: readonly string[] = processes, options = {}): Promise<DhtStore> {
   const system = await createSystem({
-    defaults: '0.4',
     cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process }),
   });
   return await start(system, {

@@ -67,7 +67,7 @@ describe('reads from shared memory', () => {
     }));
 
   it('on threads: yield to timers, validate their input, and end with the handle', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     await using store = await start(system, { nodes: ['n1'], partitions: 16 });
     const handle = await attach(system);
     await store.put('k', new Uint8Array([1, 2]));

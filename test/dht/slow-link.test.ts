@@ -10,7 +10,7 @@ const SLOWNESS = 66;
 
 async function main({ name }: { name: string }): Promise<DhtStore> {
   const cluster = nats({ servers: '127.0.0.1:4222', name: 'shop', process: name });
-  return await start(await createSystem({ defaults: '0.4', cluster }), { processes, storage: 'memory' });
+  return await start(await createSystem({ cluster }), { processes, storage: 'memory' });
 }
 
 it('writes 5 MB to a replica on a slow link, without repeats that make later writes time out', () =>

@@ -16,7 +16,7 @@ let system: System;
 const root = suiteDirectory();
 
 beforeAll(async () => {
-  system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+  system = await createSystem({ nodes: 1, logLevel: 'fatal' });
 });
 
 afterAll(async () => {
@@ -98,7 +98,7 @@ it("rejects another store's files and changes nothing", async () => {
 
 it('serves an older actor until that actor has stopped in a drain', { tags: 'full' }, async () => {
   const options = optionsIn('drained');
-  await using draining = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+  await using draining = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const writer = await draining.spawn(LateWriter, undefined, { node: 'n1' });
   await start(draining, options);
   await startCache(draining, { nodes: ['n1'] });

@@ -104,7 +104,7 @@ async function duringAbsence(
       process: name,
       role: name === 'client' ? name : 'host',
     });
-    const system = await createSystem({ defaults: '0.4', cluster });
+    const system = await createSystem({ cluster });
     return { system, app: await durable.start(system, { storage, ...DEFINITIONS[name as 'shop'] }) };
   });
   await simulateProcesses({ processes }, async (world) => {

@@ -39,7 +39,7 @@ const own = (task: Task) => task.entity(Chat, task.key);
 
 /** Starts background work, calls `act`, and returns the answers that are stored a minute later. */
 async function answersAfter(work: typeof finish, act: (chat: ReturnType<typeof own>) => Promise<unknown>) {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const { entities } = await start(system, { entities: [Chat], storage: 'memory' });
   [finish, outcome] = [work, 'pending'];
   await system.entity(Chat, 'ann').ask.prompt();
@@ -121,7 +121,7 @@ const Profile = defineEntity(import.meta, 'Profile', {
 it('runs no hook of an erased entity to resend its job, or to look for a set-aside message', async () => {
   const storage = memoryStore();
   async function main() {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     return { system, app: await start(system, { entities: [Profile], queues: [Emails], storage }) };
   }
   await simulateProcesses({ processes: { main } }, async (world) => {

@@ -19,7 +19,7 @@ const Sales = defineDurableTopic<string>(import.meta, 'Sales', { subscriptions: 
 
 describe('a request id that contains the uniqueId of a job', () => {
   it('outlasts retries, a long attempt and a dead letter, and expires after the job', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { queues } = await start(system, { entities: [Ledger], queues: [Payouts, Sales], storage: 'memory' });
     const ledger = system.entity(Ledger, 'shop');
     const ids = new Map<string, string>();

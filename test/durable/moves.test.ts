@@ -12,7 +12,7 @@ import { Cart, Emails, Order, SHOP } from './shop.fixture.ts';
 const PATIENT = { timeout: 20_000 };
 const HOUR = 3_600_000;
 const RAFT = { nodes: ['main'] };
-const newSystem = (): Promise<System> => createSystem({ defaults: '0.4', logLevel: 'fatal', askTimeout: 20_000 });
+const newSystem = (): Promise<System> => createSystem({ logLevel: 'fatal', askTimeout: 20_000 });
 
 test.each([
   ['a directory', 'a Raft group', {}, RAFT],

@@ -12,7 +12,7 @@ import { until } from '../until.ts';
 import { SHOP, Stock } from './shop.fixture.ts';
 
 const range = (length: number): number[] => Array.from({ length }, (_, index) => index);
-const quiet = { defaults: '0.4', logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
+const quiet = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
 
 describe.skipIf(!hasPostgres)('connections to PostgreSQL (needs postgres)', { timeout: 120_000 }, () => {
   let server: Postgres;

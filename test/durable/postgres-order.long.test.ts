@@ -41,7 +41,7 @@ describe.skipIf(!hasPostgres)('jobs on PostgreSQL (needs postgres)', { timeout: 
     const { connectionString } = server;
     const cluster = postgres({ connectionString, name, role, peerTimeout: 60_000 });
     const quiet = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
-    const system = await createSystem({ ...quiet, defaults: '0.4', cluster });
+    const system = await createSystem({ ...quiet, cluster });
     const storage = { postgres: { connectionString, table: name, query_timeout: 60_000 } };
     const { queues } = await start(system, { ...definitions, storage });
     return { queues, sender: system.entity(Sender, 'ann'), [Symbol.asyncDispose]: () => system.drain() };

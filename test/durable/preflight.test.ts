@@ -9,7 +9,7 @@ import { expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { Emails, News, Receiver, Sender } from './fixtures/messages.ts';
 
-const newSystem = () => createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal' });
+const newSystem = () => createSystem({ nodes: 'inline', logLevel: 'fatal' });
 
 async function findingsIn(directory: string, options: Omit<PreflightOptions, 'source'>): Promise<string[]> {
   await using system = await newSystem();

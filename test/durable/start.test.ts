@@ -12,7 +12,7 @@ test.each([
   ['a directory', { nodes: 2 }, {}],
   ['Raft', {}, { nodes: ['main'] }],
 ])('runs all three on one set of shards in %s, and resumes them together', async (_, threads, placement) => {
-  await using system = await createSystem({ defaults: '0.4', ...threads, logLevel: 'error', askTimeout: 20_000 });
+  await using system = await createSystem({ ...threads, logLevel: 'error', askTimeout: 20_000 });
   const options = { ...SHOP, ...placement, storage: { directory: testDirectory() } };
   {
     await using app = await start(system, options);
@@ -32,7 +32,7 @@ test.each([
 });
 
 test('lists the parts that have definitions, and attaches to each under its default name', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  await using system = await createSystem({ logLevel: 'error' });
   await using app = await start(system, { name: 'shop', queues: [Emails], storage: 'memory' });
   expect((await system.services()).map(({ kind, name }) => `${kind} ${name}`)).toEqual([
     'durable shop',
@@ -49,7 +49,7 @@ test('lists the parts that have definitions, and attaches to each under its defa
 });
 
 test('does not start beside a separate service, and leaves that service running', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  await using system = await createSystem({ logLevel: 'error' });
   const queues = await queue.start(system, { queues: [Emails], storage: 'memory' });
   await expect(start(system, { ...SHOP, storage: 'memory' })).rejects.toThrow(/running queue services/);
   await queues.enqueue(Emails, 'first');
@@ -66,6 +66,6 @@ test.each([
   { workflows: null, storage: 'memory' },
   { queue: [Emails], storage: 'memory' },
 ])('rejects invalid options (%#)', async (options) => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+  await using system = await createSystem({ logLevel: 'error' });
   await expect(start(system, options as never)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
 });

@@ -7,7 +7,7 @@ import { hasPostgres, startPostgres } from '../entity/postgres.fixture.ts';
 import { Profile as First, Order } from './fixtures/first.ts';
 import { Profile } from './fixtures/third.ts';
 
-const options = { defaults: '0.4', nodes: 1, logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
+const options = { nodes: 1, logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
 
 it.skipIf(!hasPostgres)(
   'checks a running store, and then sweeps it (needs postgres)',

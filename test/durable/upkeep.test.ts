@@ -15,7 +15,7 @@ const troupe = (...args: string[]) =>
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, fatal() {}, child: () => logger };
 
 async function running(directory: string, use: (app: DurableApp, system: System) => Promise<void>, placement = {}) {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', logger });
+  await using system = await createSystem({ nodes: 'inline', logger });
   const definitions = { entities: [Profile], workflows: [Order, Legacy] };
   await using app = await start(system, { ...definitions, storage: { directory }, ...placement });
   await use(app, system);

@@ -16,7 +16,6 @@ async function hosts(ofA: (typeof Common)[], fault: () => unknown, nodes: 'inlin
   const database = await openEntityStore(undefined as never, 'memory');
   async function main({ name, sleep }: SimulatedProcess) {
     const system = await createSystem({
-      defaults: '0.4',
       nodes,
       cluster: nats({ servers: 'nats.invalid', name: 'shop', process: name }),
     });

@@ -21,7 +21,7 @@ it.each([
   const simulation = defineActorSimulation({
     name: 'crashes',
     nodes,
-    options: { defaults: '0.4', askTimeout: 20_000, ...limits },
+    options: { askTimeout: 20_000, ...limits },
     faults: NO_FAULTS,
     livenessTicks: 60_000,
     async run(system, world) {
@@ -48,7 +48,7 @@ it('rejects calls when it has stopped the last worker permanently, until a worke
   const simulation = defineActorSimulation({
     name: 'crashes',
     nodes: 2,
-    options: { defaults: '0.4', restarts: 0 },
+    options: { restarts: 0 },
     faults: NO_FAULTS,
     async run(system, world) {
       await startEntities(system, { entities: [Place], storage: 'memory' });

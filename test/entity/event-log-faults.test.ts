@@ -76,7 +76,7 @@ it.each(
   const shared = { ...(await openEntityStore(undefined as never, 'memory')), isExclusive: false };
   const main = async ({ name }: { readonly name: string }): Promise<System> => {
     const cluster = processes.length > 1 && { cluster: nats({ ...CLUSTER, process: name }) };
-    const system = await createSystem({ defaults: '0.4', nodes: cluster ? 1 : 2, askTimeout: 2_000, ...cluster });
+    const system = await createSystem({ nodes: cluster ? 1 : 2, askTimeout: 2_000, ...cluster });
     const storage = store === 'shared' ? shared : { directory: 'data' };
     await startEntities(system, { entities: [Room], storage, ...(store === 'raft' && { processes }) });
     return system;

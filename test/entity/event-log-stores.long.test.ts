@@ -9,7 +9,7 @@ import { KEEP, Room } from './fixtures/room.ts';
 import { hasPostgres, startPostgres } from './postgres.fixture.ts';
 
 async function open(options: RuntimeOptions) {
-  const system = await createSystem({ defaults: '0.4' });
+  const system = await createSystem();
   const entities = await start(system, { entities: [Room], ...options });
   const room = system.entity(Room, 'lobby');
   const read = (after?: string) => Array.fromAsync(followEvents(room, { after, live: false }), ({ event }) => event);

@@ -19,7 +19,6 @@ it.each<[string, string, (system: System) => Promise<unknown>]>([
   ],
 ])('after %s has ended the last worker, a call gets %s', async (_, expected, endWorker) => {
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: [{ name: 'n1', restarts: 0 }],
     logLevel: 'fatal',
     askTimeout: 60_000,

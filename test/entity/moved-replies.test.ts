@@ -11,7 +11,7 @@ const Invoices = defineEntity(import.meta, 'Invoices', {
 });
 
 it('delivers a moved reply to a call with a requestId, and to its repeat', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', handleSigterm: false });
+  await using system = await createSystem({ nodes: 'inline', handleSigterm: false });
   await start(system, { entities: [Invoices], storage: 'memory' });
   const { ask } = system.entity(Invoices, 'shop');
   for (let attempt = 0; attempt < 2; attempt++) {

@@ -29,7 +29,7 @@ const startCounters = (system: System) =>
   startNamespace(system, 'queue', { entities: [Counter], storage: 'memory' }, (each) => new Handle(each, 'queue'));
 
 it('delivers tells between namespaces that start and stop independently', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'error' });
+  await using system = await createSystem({ nodes: 'inline', logLevel: 'error' });
   const first = await start(system, { entities: [Sender], storage: 'memory' });
   await system.entity(Sender, 'a').ask.send('x');
   await expect(system.entity(Counter, 'x').ask.count()).rejects.toThrow('Call queue.start');

@@ -27,7 +27,7 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
   let server: Postgres;
   let admin: pg.Pool;
   beforeAll(async () => {
-    system = await createSystem({ defaults: '0.4', logger, handleSigterm: false, askTimeout: 60_000 });
+    system = await createSystem({ logger, handleSigterm: false, askTimeout: 60_000 });
     server = await startPostgres();
     admin = new pg.Pool({ connectionString: server.connectionString, maxUses: 1 }).on('error', () => {});
   }, 120_000);

@@ -18,7 +18,7 @@ describe.skipIf(!hasPostgres)('the PostgreSQL store (needs postgres)', () => {
   let system: System;
   let postgres: Postgres;
   beforeAll(async () => {
-    system = await createSystem({ defaults: '0.4', logger, handleSigterm: false });
+    system = await createSystem({ logger, handleSigterm: false });
     postgres = await startPostgres();
   }, 120_000);
   beforeEach(() => void warnings.splice(0));

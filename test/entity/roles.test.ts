@@ -14,7 +14,6 @@ const SHARDS = Array.from({ length: 256 }, (_, shard) => shard);
 async function start(name: string, storage: ReturnType<typeof memoryStore>) {
   const role = name.startsWith('host') ? 'host' : 'client';
   const system = await createSystem({
-    defaults: '0.4',
     cluster: nats({ servers: 'nats.invalid', name: 'shop', role }),
   });
   return { system, queues: (await durable.start(system, { ...SHOP, storage })).queues };

@@ -20,7 +20,7 @@ it('migrates each entity once, and sweeps only after the old host has left', asy
     });
     return async ({ name }: { name: string }) => {
       const cluster = nats({ servers: 'nats.invalid', name: 'app', process: name });
-      const system = await createSystem({ defaults: '0.4', cluster });
+      const system = await createSystem({ cluster });
       const entities = await start(system, { entities: [Profile], storage });
       const ask = (kind: 'visit' | 'code', keys = KEYS) =>
         Promise.all(keys.map((key) => system.entity(Profile, key).ask[kind]()));

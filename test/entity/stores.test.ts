@@ -13,7 +13,7 @@ const root = suiteDirectory();
 let system: System;
 let postgres: Postgres | undefined;
 beforeAll(async () => {
-  system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal', handleSigterm: false });
+  system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false });
   if (hasPostgres) postgres = await startPostgres();
 }, 120_000);
 afterAll(async () => {
@@ -84,7 +84,7 @@ it.each([
   ['embedded', { directory: join(root, 'locked') }],
   ['Raft', { raft: { nodes: ['main'], storage: { directory: join(root, 'locked-raft') } } }],
 ])('does not let a second system open the directory of the %s store', async (_name, option) => {
-  await using second = await createSystem({ defaults: '0.4', logLevel: 'fatal', handleSigterm: false });
+  await using second = await createSystem({ logLevel: 'fatal', handleSigterm: false });
   const store = await openEntityStore(system, option);
   await expect(openEntityStore(second, option)).rejects.toMatchObject({ code: 'TROUPE_STORAGE_LOCKED' });
   await store.close();

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { type Client, clientOf, inspected } from './fixtures/client.ts';
 import { Abd, Holder, Recorded, Tickets } from './fixtures/services.ts';
 
-const CURRENT = { defaults: '0.4' } as const;
+const CURRENT = {} as const;
 const PLACED = { nodes: { a: 'main', b: 'main', c: 'main' }, storage: 'memory' } as const;
 const A = { protocol: 'service', name: 'Abd', id: 'a' };
 

@@ -61,7 +61,7 @@ async function exercise(checkpointer: BaseCheckpointSaver, durability: 'sync' | 
 }
 
 it("has the same history as MemorySaver, on an application's store and a worker thread", async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+  await using system = await createSystem({ nodes: 1 });
   await using app = await start(system, { entities: [Checkpoints], storage: { directory: testDirectory() } });
   const saver = new TroupeSaver(system);
   for (const durability of ['sync', 'async', 'exit'] as const)

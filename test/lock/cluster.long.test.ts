@@ -35,7 +35,7 @@ describe.skipIf(!hasNatsServer())('embedded locks in a cluster (needs nats-serve
   /** Starts a process that runs no member. */
   async function startClient(servers: readonly string[]): Promise<[System, lock.Locks]> {
     const cluster = nats({ servers, name: 'locks', process: `client-${++clients}`, discoverServers: false });
-    const client = await createSystem({ defaults: '0.4', cluster, logLevel: 'fatal', handleSigterm: false });
+    const client = await createSystem({ cluster, logLevel: 'fatal', handleSigterm: false });
     return [client, await lock.start(client, { processes: PROCESSES, ttl: LONG_TTL, requestTimeout: 60_000 })];
   }
 

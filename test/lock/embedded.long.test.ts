@@ -10,7 +10,7 @@ import { clientFaults } from './faults.fixture.ts';
 describe('embedded locks on one thread', () => {
   let system: System;
   beforeAll(async () => {
-    system = await createSystem({ defaults: '0.4', logLevel: 'error' });
+    system = await createSystem({ logLevel: 'error' });
     await lock.start(system, { nodes: { a: 'main', b: 'main', c: 'main' } });
   });
   afterAll(() => system[Symbol.asyncDispose]());
@@ -28,7 +28,7 @@ describe('embedded locks on disk', () => {
     const options = settings();
     let token: number;
     {
-      await using system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'fatal' });
+      await using system = await createSystem({ nodes: 3, logLevel: 'fatal' });
       await using locks = await lock.start(system, options);
       const held = await locks.lock('k');
       const worker = await system.spawn(Worker, undefined, { node: 'n1' });
@@ -39,7 +39,7 @@ describe('embedded locks on disk', () => {
       ({ token } = await locks.lock('killed'));
       expect(token).toBeGreaterThan(killed.token);
     }
-    await using system = await createSystem({ defaults: '0.4', nodes: 3, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 3, logLevel: 'fatal' });
     await using locks = await lock.start(system, options);
     expect((await locks.lock('killed')).token).toBeGreaterThan(token);
   });

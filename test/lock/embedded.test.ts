@@ -10,7 +10,7 @@ describe('embedded locks on three threads', () => {
   let system: System;
   let locks: lock.Locks;
   beforeAll(async () => {
-    system = await createSystem({ defaults: '0.4', nodes: 3 });
+    system = await createSystem({ nodes: 3 });
     locks = await lock.start(system, { requestTimeout: 60_000 });
   });
   afterAll(() => system[Symbol.asyncDispose]());
@@ -55,7 +55,7 @@ describe('embedded locks on three threads', () => {
 
 describe('embedded locks on one thread', () => {
   it('fails waiters and aborts signals when the system ends', async () => {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     const locks = await lock.start(system);
     const held = await locks.lock('k');
     const waiting = expect(locks.lock('k')).rejects.toMatchObject({ code: 'TROUPE_LOCK_CLOSED' });
@@ -66,7 +66,7 @@ describe('embedded locks on one thread', () => {
   });
 
   it('names the key in the error of each failed call', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const locks = await lock.start(system);
     const held = await locks.lock('k');
     const failure = (name: string, key = 'k') => ({ code: name, data: { key } });
@@ -82,7 +82,7 @@ describe('embedded locks on one thread', () => {
   });
 
   it('releases the lock of withLock however the work ends, and reports a loss', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const locks = await lock.start(system, { requestTimeout: 60_000 });
     expect(await locks.withLock('k', async ({ key }) => [key, await locks.isLocked('k')])).toEqual(['k', true]);
     await expect(locks.withLock(['j', 'k'], () => Promise.reject(new Error('work')))).rejects.toThrow('work');
@@ -101,7 +101,7 @@ describe('embedded locks on one thread', () => {
   });
 
   it('rejects bad settings, and attaching before the start', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     await expect(lock.attach(system)).rejects.toMatchObject({ code: 'TROUPE_RAFT_MEMBER_UNKNOWN' });
     for (const options of [{ ttl: -1 }, { storage: 'disk' }, { backend: 'redis' }, { name: '' }])
       await expect(lock.start(system, options as lock.StartOptions)).rejects.toMatchObject(INVALID);

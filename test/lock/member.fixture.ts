@@ -7,7 +7,6 @@ import { nats } from 'troupe/nats';
 const { name, servers, processes, directory } = JSON.parse(process.argv[2] as string);
 process.on('disconnect', () => process.exit());
 const system = await createSystem({
-  defaults: '0.4',
   cluster: nats({ servers, name: 'locks', process: name }),
   logLevel: 'fatal',
 });

@@ -8,7 +8,6 @@ const WAIT = { timeout: 100_000 };
 
 it('tracks joins, leaves, a restarted thread and a failure, from the program and from an actor', async () => {
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: [{ name: 'n1' }, { name: 'n2' }],
     logLevel: 'fatal',
   });
@@ -46,7 +45,7 @@ it('tracks joins, leaves, a restarted thread and a failure, from the program and
 });
 
 it('lets the system drain while a handle is open', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1' }], logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: [{ name: 'n1' }], logLevel: 'fatal' });
   const cluster = await start(system, { nodes: ['n1'], ...WAIT });
   await system.drain(Number.POSITIVE_INFINITY);
   expect(cluster.closed).toBe(true);

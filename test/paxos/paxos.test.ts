@@ -13,7 +13,7 @@ import { Appender, List, Store } from './fixtures/machines.ts';
 const nodes = { a: 'main', b: 'main', c: 'main' };
 const inMemory = { machine: List, nodes, storage: 'memory' } as const;
 const patiently = { timeout: 120_000 };
-const quiet = { defaults: '0.4', logLevel: 'fatal' } as const;
+const quiet = { logLevel: 'fatal' } as const;
 const codeOf = (promise: Promise<unknown>) =>
   promise.then(
     () => 'no error',

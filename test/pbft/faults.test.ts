@@ -19,7 +19,7 @@ describe('a PBFT group', () => {
     using sample = unpackSample('0565a5db', 'pbft-halted');
     const keys = await pbft.readKeys(join(sample.path, 'keys'));
     const options = { machine: Watched, nodes, keys, storage: { directory: join(sample.path, 'data') } };
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     {
       await using handle = await pbft.start(system, options);
       expect(await handle.read(GET, patiently)).toMatchObject({ entry: { value: 7 }, revision: 25 });
@@ -30,7 +30,7 @@ describe('a PBFT group', () => {
   });
 
   it('keeps its state in memory when all replicas crash together', async () => {
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await using handle = await pbft.start(system, { machine: Faulty, nodes, storage: 'memory' });
     for (let value = 0; value < 6; value++) await handle.propose(put(value), patiently);
     for (const name of Object.keys(nodes)) faults.crashing.add(name);
@@ -40,7 +40,7 @@ describe('a PBFT group', () => {
 
   it('frees the sessions of handles that close, and of actors that stop', async () => {
     const keys = pbft.generateKeys({ nodes: Object.keys(nodes) });
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await using handle = await pbft.start(system, { machine: Faulty, nodes, keys, storage: 'memory' });
     const writer = await system.spawn(Writer, keys);
     await writer.ask.write(1, patiently);
@@ -62,7 +62,7 @@ describe('a PBFT group', () => {
   });
 
   it('drops whatever nonsense one replica returns', async () => {
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await using handle = await pbft.start(system, { machine: Faulty, nodes, storage: 'memory' });
     const events: pbft.PbftEvent[] = [];
     handle.watch((event) => events.push(event));

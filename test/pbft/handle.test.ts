@@ -11,7 +11,7 @@ const code = (name: string) => ({ code: name });
 
 let system: System;
 beforeEach(async () => {
-  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  system = await createSystem({ logLevel: 'fatal' });
 });
 afterEach(() => system[Symbol.asyncDispose]());
 

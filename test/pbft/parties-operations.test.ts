@@ -20,7 +20,7 @@ const main =
   (changes = {}, prepare = (): void => {}) =>
   async ({ name }: { name: string }) => {
     prepare();
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     systems.set(name, system);
     const key = keys.privateKeys.find((each) => each.name === name) as pbft.NamedKeys;
     const options = { machine: Shared, roster, key, ...changes };

@@ -19,7 +19,7 @@ const LONG = { timeout: 60_000 };
 const host = '127.0.0.1';
 
 async function newSystem(): Promise<System> {
-  const system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  const system = await createSystem({ logLevel: 'fatal' });
   onTestFinished(() => system[Symbol.asyncDispose]());
   return system;
 }

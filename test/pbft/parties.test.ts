@@ -16,7 +16,7 @@ const OLDER_COPY = 'a member catches up from an older copy of its store';
 const main =
   (options = {}) =>
   async ({ name }: { name: string }) => {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     const key = keys.privateKeys[names.indexOf(name)] as pbft.NamedKeys;
     const storage = { directory: '/data', create: true };
     const starting = pbft.start(system, { machine: Shared, roster, key, storage, ...options });

@@ -23,13 +23,13 @@ it.skipIf(process.platform === 'win32').each([
   await once(child.stdout, 'data');
   child.kill('SIGINT');
   expect(await once(child, 'exit')).toEqual(exit);
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const queues = await queue.start(system, { queues: [Jobs], storage: { directory } });
   expect(await queues.stats(Jobs)).toMatchObject({ ready, active: 0, retried: 0 });
 });
 
 it('lets a job block its thread beyond the hangTimeout', { ...LIMIT, tags: 'full' }, async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const queues = await queue.start(system, { queues: [Renders], storage: 'memory' });
   await queues.enqueue(Renders, 14_000, { delay: 2_000 });
   await system.spawn(Renderer, undefined, { node: 'n1' });

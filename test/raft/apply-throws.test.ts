@@ -14,7 +14,7 @@ const Fragile = defineRaft(import.meta, 'Fragile', {
 });
 
 it('tells callers what a machine’s apply threw', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const handle = await start(system, {
     machine: Fragile,
     nodes: { a: 'main', b: 'main', c: 'main' },

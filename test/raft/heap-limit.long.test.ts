@@ -8,7 +8,7 @@ it('a member at its heap limit rejects new keys, and survives overwrites and a r
   timeout: 230_000,
 }, async () => {
   const nodes = [{ name: 'a', resourceLimits: { maxOldGenerationSizeMb: 128 } }];
-  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'error' });
+  await using system = await createSystem({ nodes, logLevel: 'error' });
   await using handle = await start(system, { machine: Store, nodes: ['a'], storage: 'memory' });
   const store = new KeyValueStore(handle);
   const value = 'x'.repeat(2_000);

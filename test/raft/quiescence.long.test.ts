@@ -16,7 +16,7 @@ async function untilQuiescent(handle: KeyValueHandle): Promise<void> {
 }
 
 it('a quiescent group expires leases, feeds watches and replaces a leader that hangs', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes, logLevel: 'fatal' });
   await using handle = await start(system, { machine: Quiescing, nodes, storage: 'memory' });
   using store = new KeyValueStore(handle);
   await store.put('leased', 1, { lease: await store.grantLease(1_000, PATIENT) });
@@ -37,7 +37,7 @@ it('a quiescent group expires leases, feeds watches and replaces a leader that h
 }, 120_000);
 
 it('a quiescent leader checks its followers again before it removes a member', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes, logLevel: 'fatal' });
   await using handle = await start(system, { machine: Quiescing, nodes, storage: 'memory' });
   await handle.propose({ kind: 'put', key: 'k', value: 1 }, PATIENT);
   await untilQuiescent(handle);

@@ -42,7 +42,7 @@ it.skipIf(!hasNatsServer())(
     }));
     await members.start(...MEMBERS);
     const cluster = nats({ ...common, process: 'client', servers: broker.urls });
-    await using system = await createSystem({ defaults: '0.4', cluster, logLevel: 'fatal' });
+    await using system = await createSystem({ cluster, logLevel: 'fatal' });
     await using handle = await attach(system, { machine: Store });
     using store = new KeyValueStore(handle);
 

@@ -32,7 +32,7 @@ describe.each(Object.entries(protocols))('%s', (name, { members, position, leade
     (version: 1 | 2, acceptMachine = false) =>
     async (process: { readonly name: string }): Promise<Handle> => {
       const cluster = nats({ servers: '127.0.0.1:4222', name: 'test', process: process.name });
-      return await start(await createSystem({ defaults: '0.4', cluster }), version, acceptMachine);
+      return await start(await createSystem({ cluster }), version, acceptMachine);
     };
 
   /** Runs a scenario on a group whose list is ['first']. `client` does not lead. */

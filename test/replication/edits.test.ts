@@ -104,7 +104,7 @@ it.each(sweep(CELLS.toSorted((a, b) => rank(a) - rank(b))))(
       version = versions[run.version]();
       const isKept = losesNothing || run === runs[0] || (isTable && kind.isPlain);
       if (!isKept) plain = version.machine.restore(previous.machine.snapshot(plain));
-      const system = await createSystem({ defaults: '0.4' });
+      const system = await createSystem();
       const ledger = await start(system, version, {
         ...(run.name && { name: run.name }),
         nodes: replicas([...(run.members ?? members)], 'main'),

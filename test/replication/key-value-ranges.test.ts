@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { storeOn } from './key-value-ranges.fixture.ts';
 
 const PATIENT = { timeout: 60_000 };
-const inline = () => createSystem({ defaults: '0.4', nodes: 'inline', handleSigterm: false, logLevel: 'error' });
+const inline = () => createSystem({ nodes: 'inline', handleSigterm: false, logLevel: 'error' });
 const keysOf = (count: number): string[] => Array.from({ length: count }, (_, index) => `k/${index}`);
 
 describe.each(['raft', 'paxos', 'pbft'] as const)('the key-value store of %s', (engine) => {

@@ -16,7 +16,7 @@ const roster = pbft.createRoster(keys.replicas.map((each) => ({ ...each, address
 const storage = { directory: '/data', create: true };
 
 const join = (process: string) =>
-  createSystem({ defaults: '0.4', cluster: nats({ servers: 'nats://127.0.0.1', name: 'test', process }) });
+  createSystem({ cluster: nats({ servers: 'nats://127.0.0.1', name: 'test', process }) });
 
 const STORES = {
   raft: async (name: string) =>
@@ -25,7 +25,7 @@ const STORES = {
     new paxos.KeyValueStore(await paxos.start(await join(name), { machine: OnPaxos, processes, storage })),
   async pbft(name: string) {
     const key = keys.privateKeys[processes.indexOf(name)] as pbft.NamedKeys;
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     return new pbft.KeyValueStore(await pbft.start(system, { machine: OnPbft, roster, key, storage }));
   },
 };

@@ -95,7 +95,6 @@ it('raft in memory keeps a large log snapshot in a system snapshot, and sends it
   let restore: SystemSnapshot | undefined;
   const main = async () => {
     const system = await createSystem({
-      defaults: '0.4',
       nodes: ['n1'],
       logLevel: 'fatal',
       ...(restore && { restore }),

@@ -62,7 +62,7 @@ const CELLS = ['raft', 'paxos'].flatMap((engine) =>
 
 it.each(CELLS)('applies each command once after clean stops: $engine, $name', async ({ engine, load }) => {
   const main = async () => {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     const meta = { url: `${import.meta.url}?${loads++}` };
     const machine = { ...BASE, ...load() };
     const options = { nodes: replicas(['a'], 'main'), storage: { directory: '/data', create: true } };

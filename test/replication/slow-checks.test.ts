@@ -11,7 +11,7 @@ import { replicas } from '../simulate.ts';
 import { until } from '../until.ts';
 
 const keys = deriveKeys({ nodes: [...'abcd'] }, 'test');
-const newSystem = () => createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'fatal' });
+const newSystem = () => createSystem({ nodes: 'inline', logLevel: 'fatal' });
 
 type State = { total: number; cache?: number };
 const bank = { fee: 0, hasCache: false, blockingRestores: 0, meanwhile: async (): Promise<unknown> => undefined };

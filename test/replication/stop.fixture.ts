@@ -20,7 +20,7 @@ export const ENGINES = ['raft', 'paxos', 'pbft'] as const;
 
 export const mainOf = (engine: (typeof ENGINES)[number], methods: Machine) => async () => {
   Object.assign(machine, methods);
-  const system = await createSystem({ defaults: '0.4' });
+  const system = await createSystem();
   const options = { nodes: replicas(MEMBERS, 'main'), storage: { directory: '/data', create: true } };
   const start = {
     raft: () => raft.start(system, { ...options, machine: OnRaft }),

@@ -46,13 +46,13 @@ const betweenWrites =
 describe.each(protocols)('%s', (_name, members, start) => {
   const onThreads: Record<string, () => Promise<Running>> = {
     async a() {
-      const system = await createSystem({ defaults: '0.4', nodes: members });
+      const system = await createSystem({ nodes: members });
       return { system, handle: await start(system, { nodes: members }) };
     },
   };
   const inProcesses = replicas(members, async ({ name }: { name: string }): Promise<Running> => {
     const cluster = nats({ servers: '127.0.0.1:4222', name: 'test', process: name });
-    const system = await createSystem({ defaults: '0.4', nodes: ['n1'], cluster });
+    const system = await createSystem({ nodes: ['n1'], cluster });
     return { system, handle: await start(system, { processes: members, node: 'n1' }) };
   });
 

@@ -138,7 +138,7 @@ export function mainOf(setup: Setup, program: Program, { isLocal, options, attac
   return async ({ name }: { name: string }): Promise<Bank> => {
     const hasCluster = !isLocal && engine !== 'parties';
     const cluster = hasCluster && { cluster: nats({ servers: 'nats://127.0.0.1', name: 'test', process: name }) };
-    const system = await createSystem({ defaults: '0.4', ...cluster });
+    const system = await createSystem({ ...cluster });
     const party = engine === 'parties' && { roster, key: keys.privateKeys[members.indexOf(name)] };
     const placement = party || (isLocal ? { nodes: replicas(members, 'main') } : { processes: members });
     const own = { ...placement, storage: { directory: '/data', create: true } };
@@ -193,7 +193,7 @@ export function simulateBank(
   { others = [], ...deployment }: Deployment & { others?: string[] } = {},
 ) {
   const members = replicas(deployment.isLocal ? ['a'] : membersOf(setup), mainOf(setup, program, deployment));
-  const idle = async () => ({ system: await createSystem({ defaults: '0.4' }) }) as Bank;
+  const idle = async () => ({ system: await createSystem() }) as Bank;
   const nodeApis = setup[1] === 'parties' ? 'simulate' : 'reject';
   return simulateProcesses({ processes: { ...members, ...replicas(others, idle) }, nodeApis }, async (world) => {
     await allUp(world);

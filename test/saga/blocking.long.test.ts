@@ -10,7 +10,6 @@ it('runs a step once that blocks its thread for longer than the lease', { tags: 
   const folder = testDirectory();
   const [env, nodes] = [join(folder, 'calls'), ['n1', 'n2', 'n3']];
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: nodes.map((name) => ({ name, hangTimeout: false as const })),
   });
   await using sagas = await start(system, { saga: Blocking, env, nodes, storage: 'memory', lease: 1_500 });

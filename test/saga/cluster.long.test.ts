@@ -33,7 +33,6 @@ describe.skipIf(!hasNatsServer())('sagas in a cluster (needs nats-server)', () =
     await Promise.all(ready);
     const cluster = nats({ servers: broker.urls, name: 'sagas', process: 'client' });
     await using system = await createSystem({
-      defaults: '0.4',
       cluster,
       definitions: [],
       logLevel: 'fatal',

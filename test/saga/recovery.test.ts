@@ -23,7 +23,7 @@ describe.each([
   ['a replicated log', { nodes: ['main'] }],
 ])('with %s', (_name, placement) => {
   it('resumes after a restart, rejects changed steps, and sets aside an unknown version', SLOW, async () => {
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     const options = { name: 'orders', storage, ...placement };
     {
       await using sagas = await start(system, { saga: Order, ...options });
@@ -55,7 +55,7 @@ describe.each([
 });
 
 it('keeps a parked saga on disk while the log is compacted', SLOW, async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   const options = { saga: Order, storage, finishedMax: 5 };
   const decline = (): never => {
     throw new StepRejection('no');
@@ -78,7 +78,7 @@ it('keeps a parked saga on disk while the log is compacted', SLOW, async () => {
 });
 
 it('reopens the log after a failed write, and stores the result without repeating its action', SLOW, async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await using sagas = await start(system, { saga: Order, storage });
   // Opening the volume again revokes the orchestrator's handle.
   script.behaviours['ship'] = async ({ epoch }) => epoch === 1 && (await (await openLog()).close());
@@ -87,7 +87,7 @@ it('reopens the log after a failed write, and stores the result without repeatin
 });
 
 it('rejects a log with a record of a later format', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await (await start(system, { saga: Order, storage })).close();
   const volume = await openLog();
   volume.open('sagas').write({ append: { from: 1, entries: [Uint8Array.of(0x92, 2, 0xa1, 0x61)] } });
@@ -97,7 +97,7 @@ it('rejects a log with a record of a later format', async () => {
 });
 
 it("rejects another saga's directory", async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   await (await start(system, { saga: Order, storage })).close();
   await expect(start(system, { saga: Changed, storage })).rejects.toMatchObject({ code: 'TROUPE_STORAGE_OWNER' });
 });
@@ -121,7 +121,7 @@ describe('when the thread of the orchestrator dies', () => {
   }
 
   it('its next incarnation resumes the sagas, and pending calls get their outcomes', SLOW, async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: ['n1'], logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: ['n1'], logLevel: 'fatal' });
     const env = await system.spawn(Ledger, undefined, { node: 'main' });
     await using sagas = await start(system, { saga: Transfer, env, node: 'n1', storage });
     await interrupt(sagas, (node) => system.kill(node));
@@ -132,7 +132,6 @@ describe('when the thread of the orchestrator dies', () => {
   it('a standby takes over a replicated log', { timeout: 60_000 }, async () => {
     const nodes = ['n1', 'n2', 'n3'];
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: nodes.map((name) => ({ name, restarts: 0 })),
       logLevel: 'fatal',
     });

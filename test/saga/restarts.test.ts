@@ -24,8 +24,7 @@ beforeEach(() => void Object.assign(script, { calls: [], behaviours: {} }));
 async function simulate(
   scenario: (world: World, call: <T>(use: (sagas: Sagas) => Promise<T>) => Promise<T>) => Promise<void>,
 ) {
-  const main = async () =>
-    start(await createSystem({ defaults: '0.4' }), { saga: Patient, storage: { directory: 'sagas' } });
+  const main = async () => start(await createSystem(), { saga: Patient, storage: { directory: 'sagas' } });
   await simulateProcesses<{ a: Sagas }>({ processes: { a: main }, safetyTicks: 10 * HOUR, seed: 1 }, async (world) => {
     await world.whenUp('a');
     await scenario(world, (use) => world.call('a', use));
@@ -104,8 +103,7 @@ it('uses no attempt when the node of the orchestrator is removed', async () => {
   let stored: unknown;
   const simulation = defineProcessSimulation({
     name: 'saga-node-removal',
-    defaults: '0.4',
-    processes: { a: () => createSystem({ defaults: '0.4', nodes: ['n1'] }) },
+    processes: { a: () => createSystem({ nodes: ['n1'] }) },
     faults: false,
     async run(world) {
       await world.whenUp('a');
@@ -127,7 +125,7 @@ it('uses no attempt when the node of the orchestrator is removed', async () => {
 });
 
 it('does not start a saga again for a resent call after the saga was forgotten', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const sagas = await start(system, { saga: Order, storage: 'memory', finishedMax: 1 });
   const orchestrator = await system.whereis<{ ask: { call(call: object): Promise<{ kind: string }> } }>(
     'troupe/saga/process//Order/0' as never,

@@ -6,7 +6,7 @@ function startLocks(directory: string, options = {}) {
   const program = `
     import { createSystem } from 'troupe';
     import * as lock from 'troupe/lock';
-    await using system = await createSystem(${JSON.stringify({ defaults: '0.4', ...options })});
+    await using system = await createSystem(${JSON.stringify({ ...options })});
     await using locks = await lock.start(system, { storage: ${JSON.stringify({ directory })} });`;
   const { status, stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {
     encoding: 'utf8',

@@ -27,7 +27,6 @@ const Forgetting = defineService(import.meta, 'Forgetting', probe, { raiseCounte
 async function setUp(threads = 0) {
   const directory = testDirectory();
   const system = await createSystem({
-    defaults: '0.4',
     nodes: threads || 'inline',
     logLevel: 'fatal',
     handleSigterm: false,

@@ -13,7 +13,7 @@ const failureOf = (call: Promise<unknown>): Promise<unknown> =>
   );
 
 async function started() {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   onTestFinished(() => system[Symbol.asyncDispose]());
   const handle = await Prober.start(system, { nodes, storage: 'memory', options: { start: 10 } });
   const received = async () =>
@@ -114,7 +114,7 @@ describe('a request', () => {
   });
 
   it('names the missing fold of a core that persists', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const handle = await Foldless.start(system, { nodes, storage: 'memory' });
     await expect(handle.request({ kind: 'put', key: 'k', value: 1 })).rejects.toThrow(/that persists to have fold/);
   });

@@ -13,7 +13,7 @@ const patiently = { timeout: 60_000 };
 it('storage.join rebuilds one lost store, but not two', async () => {
   const errors: unknown[] = [];
   const logger: typeof SILENT = { ...SILENT, error: (...entry) => void errors.push(entry) };
-  await using system = await createSystem({ defaults: '0.4', logger });
+  await using system = await createSystem({ logger });
   const directory = testDirectory();
   const start = (...lost: string[]) => {
     for (const member of lost) rmSync(join(directory, member), { recursive: true });
@@ -31,7 +31,7 @@ it('storage.join rebuilds one lost store, but not two', async () => {
 }, 120_000);
 
 it('storage.join is rejected for a core without rebuild', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const directory = testDirectory();
   await expect(Prober.start(system, { nodes, storage: { directory, join: true } })).rejects.toThrow('no rebuild');
   expect(readdirSync(directory)).toEqual([]);

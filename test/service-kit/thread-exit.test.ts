@@ -14,11 +14,9 @@ it.each([
   async ({ members, options, result, exits }) => {
     const simulation = defineProcessSimulation({
       name: 'thread-exit',
-      defaults: '0.4',
       faults: false,
       processes: {
-        a: async () =>
-          Prober.start(await createSystem({ defaults: '0.4', nodes }), { nodes, storage: { directory: 'data' } }),
+        a: async () => Prober.start(await createSystem({ nodes }), { nodes, storage: { directory: 'data' } }),
       },
       async run(world) {
         await world.whenUp('a');

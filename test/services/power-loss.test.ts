@@ -58,8 +58,7 @@ async function untilExists<T>(world: World<T>, path: string, exists = true): Pro
 }
 
 describe('a kill before the creation marker is synced, and then a power loss', () => {
-  const main = async () =>
-    (SERVICES['raft'] as StartService)(await createSystem({ defaults: '0.4', nodes: NODES }), DIRECTORY);
+  const main = async () => (SERVICES['raft'] as StartService)(await createSystem({ nodes: NODES }), DIRECTORY);
 
   it('leaves no unfinished store without its marker', () =>
     simulate(
@@ -95,7 +94,7 @@ describe('after a power loss', () => {
   for (const [name, start] of Object.entries(SERVICES))
     it(`${name}: a first start can be repeated, and every acknowledged write is kept`, () =>
       simulate(
-        async () => start(await createSystem({ defaults: '0.4', nodes: NODES }), DIRECTORY),
+        async () => start(await createSystem({ nodes: NODES }), DIRECTORY),
         async (world) => {
           await interruptFirstStart(world);
           const acknowledged = new Map<string, number>();
@@ -118,7 +117,7 @@ describe('after a power loss', () => {
 
   it('a majority of Paxos acceptors remembers the ballot that elected the leader', () =>
     simulate(
-      async () => startPaxos(await createSystem({ defaults: '0.4', nodes: NODES }), DIRECTORY),
+      async () => startPaxos(await createSystem({ nodes: NODES }), DIRECTORY),
       async (world) => {
         const statuses = async () => {
           const all = await world.call('a', (handle) => handle.status());

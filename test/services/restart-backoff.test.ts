@@ -14,7 +14,7 @@ it.each([
   let restarts = 0;
   const main = async (): Promise<() => void> => {
     const cluster = nats({ servers: '127.0.0.1:4222', name: 'test', process: 'a' });
-    const system = await createSystem({ defaults: '0.4', cluster, supervision: { intensity: 1 } });
+    const system = await createSystem({ cluster, supervision: { intensity: 1 } });
     const storage = subject.isInMemoryOnly ? 'memory' : { directory: 'data', create: true };
     await subject.start(system, { name: NAME, storage, processes: ['a'] });
     system.onEvent(({ type }) => type === 'restarted' && restarts++);

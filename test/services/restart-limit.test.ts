@@ -46,7 +46,7 @@ export const Failing = defineActor(import.meta, 'Failing', {
 });
 
 it('members that keep failing do not stop the system', async () => {
-  await using system = testSystem({ defaults: '0.4', supervision: { intensity: 3 } });
+  await using system = testSystem({ supervision: { intensity: 3 } });
   const bystander = await system.spawn(Owner);
   const code = breakGroup(system);
   await system.advance(5_000);
@@ -55,7 +55,7 @@ it('members that keep failing do not stop the system', async () => {
 });
 
 it('members that keep failing do not fail the actor that started them', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const owner = await system.spawn(Owner);
   owner.tell.run();
   await system.advance(5_000);
@@ -63,7 +63,7 @@ it('members that keep failing do not fail the actor that started them', async ()
 });
 
 it("a program's own actor with a backoff counts towards the limit", async () => {
-  await using system = testSystem({ defaults: '0.4', supervision: { intensity: 0 } });
+  await using system = testSystem({ supervision: { intensity: 0 } });
   const { whenEnded } = system;
   (await system.spawn(Failing, undefined, { backoff: { min: 1_000 } })).tell.fail();
   await system.advance(1);

@@ -53,7 +53,7 @@ describe.each(Object.entries(SERVICES))('a failure in a %s on a busy thread', (_
     const storage = { directory: folder };
     const [started, query, repeated] = [Promise.withResolvers(), Promise.withResolvers(), Promise.withResolvers()];
     {
-      await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+      await using system = await createSystem({ logLevel: 'fatal' });
       // A service that started earlier takes its turn in the shutdown first.
       await entity.start(system, { entities: [Other], storage: 'memory' });
       const busy = await system.spawn(Busy);
@@ -70,7 +70,7 @@ describe.each(Object.entries(SERVICES))('a failure in a %s on a busy thread', (_
       await stopping;
     }
     work = repeated.resolve;
-    await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    await using system = await createSystem({ logLevel: 'fatal' });
     await start(system, storage);
     expect(await repeated.promise).toBe(1);
   });

@@ -8,7 +8,7 @@ import { NAME, SUBJECTS } from './fixtures/subjects.ts';
 // The services share the threads, which take much longer to load them than to test one.
 let system: System;
 beforeAll(async () => {
-  system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'fatal', askTimeout: 60_000 });
+  system = await createSystem({ nodes: 2, logLevel: 'fatal', askTimeout: 60_000 });
   return () => system[Symbol.asyncDispose]();
 });
 

@@ -27,7 +27,7 @@ function countingSystem(name: string, counter: { published: number }) {
   });
   const connect: typeof option.connect = (definitions, load, broker) =>
     option.connect(definitions, load, counting(broker));
-  return createSystem({ defaults: '0.4', cluster: { connect } });
+  return createSystem({ cluster: { connect } });
 }
 
 it('dht: an idle process publishes a bounded number of packets, and still notices a paused peer', LONG, async () => {

@@ -14,7 +14,7 @@ describe('on a simulated disk', () => {
       const simulation = defineActorSimulation({
         name: 'durable',
         nodes: NODES.length,
-        options: { defaults: '0.4' },
+        options: {},
         faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
         livenessTicks: 60_000,
         async run(system, world) {
@@ -38,7 +38,7 @@ describe('on a simulated disk', () => {
     const simulation = defineActorSimulation({
       name: 'bootstrap',
       nodes: 0,
-      options: { defaults: '0.4' },
+      options: {},
       async run(_, { disk }) {
         await raft.bootstrap({ directory, name: 'kv', nodes: ['n1'] });
         expect(await disk.volumesIn(directory)).toEqual(['n1']);

@@ -28,7 +28,7 @@ class EpisodeModel implements Model {
   }
 
   async start(): Promise<Application> {
-    return { system: await createSystem({ defaults: '0.4', nodes: 'inline' }) };
+    return { system: await createSystem({ nodes: 'inline' }) };
   }
 
   async step(): Promise<void> {

@@ -9,7 +9,7 @@ import { Keeper } from './fixtures/keeper.ts';
  * down.
  */
 async function withRefToEnded(hasNodeEnded: boolean): Promise<SystemSnapshot> {
-  await using system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1', restarts: 0 }], logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }], logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper, undefined, { node: 'main', name: 'keeper' });
   const ended = await system.spawn(Keeper, undefined, { node: 'n1', restart: 'temporary' });
   keeper.tell.know(ended as never);
@@ -23,7 +23,7 @@ it.each([
   ['whose node is restarted after the restore', false],
 ])('a ref to a stopped actor %s does not reach a later actor', async (_, hasNodeEnded) => {
   const snapshot = await withRefToEnded(hasNodeEnded);
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
   if (!hasNodeEnded) {
     await system.kill('n1');
     await system.whenUp('n1');

@@ -15,7 +15,7 @@ for (const [host, nodes, here, there] of [
 ] as const) {
   describe(`in a snapshot, ${host},`, () => {
     const create = (restore?: SystemSnapshot) =>
-      createSystem({ defaults: '0.4', nodes, logLevel: 'fatal', ...(restore && { restore: stored(restore) }) });
+      createSystem({ nodes, logLevel: 'fatal', ...(restore && { restore: stored(restore) }) });
 
     it.each(['stashed', 'in the mailbox'])('an ask that timed out while %s is omitted', async (where) => {
       const snapshot = await (async () => {

@@ -35,8 +35,7 @@ const restored = (from: SystemSnapshot, check: Step): Promise<unknown> => simula
 /** Returns the text of the error with which the simulator's restore fails. */
 const failureOf = (from: SystemSnapshot): Promise<unknown> =>
   restored(from, async () => {}).catch((error: { actual: string }) => error.actual);
-const restore = (snapshot: SystemSnapshot): Promise<System> =>
-  createSystem({ defaults: '0.4', logLevel: 'fatal', restore: snapshot });
+const restore = (snapshot: SystemSnapshot): Promise<System> => createSystem({ logLevel: 'fatal', restore: snapshot });
 
 const renamed = (snapshot: SystemSnapshot, from: string, to: string): SystemSnapshot => {
   const rename = (key: string): string => key.replace(`#${from}`, `#${to}`);
@@ -106,7 +105,7 @@ describe('a state', () => {
   it('with a version gives its file a format that earlier releases reject', async () => {
     const formatOf = (snapshot: SystemSnapshot): unknown =>
       (openSnapshot(encodeSnapshot(snapshot), 'system') as { version: unknown }).version;
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     await system.spawn(v1.Shelf);
     expect(formatOf(await system.snapshot())).toBe(7);
     await system.spawn(v2.Shelf);

@@ -49,7 +49,6 @@ describe('in simulated processes', () => {
     const main = async ({ name }: { name: string }): Promise<System> => {
       const cluster = nats({ servers: 'broker:4222', name: 'bank', process: name, snapshots: optedIn.includes(name) });
       const system = await createSystem({
-        defaults: '0.4',
         cluster,
         definitions: [Branch],
         nodes: name === 'b' ? 1 : 'inline',
@@ -87,7 +86,7 @@ describe('in simulated processes', () => {
       expect(restore.definitions.map(({ key }) => key).filter((key) => key.endsWith('#Branch'))).toEqual([Branch.key]);
       expect([totalOf(restore), restore.channels.length > 0]).toEqual([300, true]);
       await simulateProcesses(
-        { processes: { copy: () => createSystem({ defaults: '0.4', nodes, restore, ...more }) } },
+        { processes: { copy: () => createSystem({ nodes, restore, ...more }) } },
         async (world) => {
           await allUp(world);
           await world.sleep(20);
@@ -105,7 +104,7 @@ describe('in simulated processes', () => {
     const restore = saved(saved(await whileTrading(false)));
     const { others } = (restore.actors[0] as { state: unknown }).state as { others: { node: string }[] };
     expect(others.map(({ node }) => node).sort()).toEqual(['b/n1', 'c/main', 'main']);
-    await using system = await createSystem({ defaults: '0.4', restore, logLevel: 'fatal' });
+    await using system = await createSystem({ restore, logLevel: 'fatal' });
     await eventually(() => expect(system.counters().get('main')?.deadStopped).toBeGreaterThan(0));
     await (await branchOf(system)).ask.meet([]);
   });

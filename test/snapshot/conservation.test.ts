@@ -22,7 +22,7 @@ for (const [host, nodes] of [
   describe(`a snapshot of a running bank, ${host}`, () => {
     for (const asks of [false, true]) {
       it(`conserves its money, ${asks ? 'with asks and tells' : 'with tells only'}`, async () => {
-        await using system = await createSystem({ defaults: '0.4', nodes });
+        await using system = await createSystem({ nodes });
         const branches = await bank(system, system.nodes, asks);
         for (const branch of branches) branch.tell.start(1_000_000_000);
         const taken = await snapshots(system, 40);

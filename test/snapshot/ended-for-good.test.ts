@@ -13,7 +13,7 @@ import { Keeper } from './fixtures/keeper.ts';
 
 /** The main node records its state while the keeper blocks n1. n1 records its state after the keeper has failed. */
 async function whileItEnds(restart: 'temporary' | 'permanent'): Promise<SystemSnapshot> {
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper, undefined, { node: 'n1', name: 'keeper', restart });
   const folder = testDirectory();
   const mayEnd = join(folder, 'may-end');
@@ -31,7 +31,7 @@ it.each([
 ] as const)('a failed %s actor exists after the restore: %s', async (restart, isThere) => {
   const snapshot = await whileItEnds(restart);
   expect(snapshot.actors).toMatchObject([{ hasFailed: true }]);
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
   const restarted = () => system.counters().get('n1')?.restarted;
   await until(async () => ((await system.whereis('keeper')) !== undefined) === isThere);
   await until(() => restarted() === (isThere ? 1 : 0));

@@ -18,7 +18,7 @@ const nothing = (): Readonly<Record<string, unknown>> => ({});
 
 describe('a snapshot', () => {
   it('is aborted at its timeout', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
     const folder = testDirectory();
     const mayGoOn = join(folder, 'may-go-on');
@@ -31,7 +31,7 @@ describe('a snapshot', () => {
   });
 
   it('is aborted by its signal', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     await expect(system.snapshot({ signal: AbortSignal.abort('enough') })).rejects.toMatchObject({
       code: 'TROUPE_SNAPSHOT_ABORTED',
       cause: 'enough',
@@ -43,7 +43,7 @@ describe('a snapshot', () => {
   });
 
   it('is limited by maxBytes', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     for (const node of ['main', 'n1']) await system.spawn(Keeper, 'x'.repeat(100_000), { node });
     const data = await system.snapshot({ maxBytes: 150_000 }).then(nothing, dataOf);
     expect(data).toMatchObject({ reason: 'more bytes than allowed' });
@@ -54,7 +54,7 @@ describe('a snapshot', () => {
   });
 
   it('names the actor and the path of a value that cannot be copied', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     await system.spawn(Closure, undefined, { node: 'n1', name: 'closure' });
     const data = await system.snapshot().then(nothing, dataOf);
     expect(data).toMatchObject({ reason: 'a value that can’t be copied', node: 'n1' });
@@ -63,7 +63,7 @@ describe('a snapshot', () => {
   });
 
   it('is aborted when its system shuts down, without finishing a large copy', async () => {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     await system.spawn(
       Keeper,
       Array.from({ length: 500_000 }, (_, at) => `item ${at}`),
@@ -80,14 +80,14 @@ describe('a snapshot', () => {
   });
 
   it('has no limit in an inline system if maxBytes is undefined', { timeout: 60_000 }, async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     for (let count = 0; count < 27; count++) await system.spawn(Keeper, new Uint8Array(5 << 20));
     expect(await system.snapshot().then(nothing, dataOf)).toMatchObject({ reason: 'more bytes than allowed' });
     expect((await system.snapshot({ maxBytes: undefined } as never)).actors).toHaveLength(27);
   });
 
   it('rejects invalid options', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const wrong: readonly object[] = [
       { timeout: -1 },
       { timeout: 'soon' },
@@ -103,7 +103,7 @@ describe('a snapshot', () => {
   it.each(['timeout', 'signal', 'whenIdle', 'maxBytes', 'cluster'])(
     'takes the default if %s is undefined',
     async (name) => {
-      await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+      await using system = await createSystem({ nodes: 1 });
       await system.spawn(Keeper, undefined, { node: 'n1' });
       expect((await system.snapshot({ [name]: undefined })).actors).toHaveLength(1);
     },
@@ -112,7 +112,7 @@ describe('a snapshot', () => {
 
 describe('a snapshot with whenIdle', () => {
   it('waits until no actor is suspended', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n1' });
     const folder = testDirectory();
     const mayWake = join(folder, 'may-wake');
@@ -128,7 +128,7 @@ describe('a snapshot with whenIdle', () => {
   });
 
   it('names the suspended actor if it times out', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const keeper = await system.spawn(Keeper, undefined, { name: 'sleeper' });
     keeper.tell.sleep(60_000);
     await new Promise((resolve) => setTimeout(resolve, 20));
@@ -137,7 +137,7 @@ describe('a snapshot with whenIdle', () => {
   });
 
   it('stops waiting when the system shuts down or its signal aborts', async () => {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     const keeper = await system.spawn(Keeper);
     keeper.tell.sleep(60_000);
     const controller = new AbortController();

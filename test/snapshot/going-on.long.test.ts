@@ -14,7 +14,7 @@ type KeeperRef = RefOf<typeof Keeper>;
 const stored = (snapshot: SystemSnapshot): SystemSnapshot => decodeSnapshot(encodeSnapshot(snapshot));
 
 async function snapshotAfter(nodes: number, program: (system: System) => Promise<unknown>): Promise<SystemSnapshot> {
-  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes, logLevel: 'fatal' });
   await program(system);
   return stored(await system.snapshot());
 }
@@ -34,7 +34,7 @@ describe('a restored system', () => {
       b.tell.close();
       await Promise.all([a.ask.items(), b.ask.items()]);
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, restore: snapshot });
+    await using system = await createSystem({ nodes: 2, restore: snapshot });
     const [a, b] = [await named(system, 'a'), await named(system, 'b')];
     expect(await a.ask.items()).toEqual([new Map([[1n, new Date(0)]])]);
     expect((await b.ask.items())[0]).toBe(a);
@@ -47,7 +47,7 @@ describe('a restored system', () => {
   });
 
   it('resolves a snapshot address to its actor, even one unknown to other nodes', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     const keepers = await Promise.all([1, 2, 3].map(() => system.spawn(Keeper, undefined)));
     const { actors } = await system.snapshot();
     system.actorAt(actors[0] as never);
@@ -58,7 +58,7 @@ describe('a restored system', () => {
   });
 
   it('does not reuse a snapshot’s addresses after a node restart', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const parent = await system.spawn(Keeper, undefined, { node: 'n1' });
     const childId = async (): Promise<number | undefined> => {
       await parent.ask.ownChild();
@@ -77,7 +77,7 @@ describe('a restored system', () => {
       for (let time = 0; time < 2; time++) a.tell.put(gone);
       expect(await a.ask.areOne()).toBe(true);
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     expect(await (await named(system, 'a')).ask.areOne()).toBe(true);
   });
 
@@ -91,7 +91,7 @@ describe('a restored system', () => {
       // The node can read the marker only between two messages.
       await new Promise((resolve) => setTimeout(resolve, 5));
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     const a = await named(system, 'a');
     await until(async () => (await a.ask.items()).length >= 3);
     expect((await a.ask.items()).filter((item) => item !== 'aside')).toEqual(['one', 'two', 'three']);
@@ -107,7 +107,7 @@ describe('a restored system', () => {
     });
     const left = snapshot.actors[0]?.timers.map((timer) => timer.left) as number[];
     expect(left.every((time) => time > 0 && time < TIME - 100)).toBe(true);
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     const a = await named(system, 'a');
     expect(await a.ask.items()).toEqual([]);
     await until(async () => (await a.ask.items()).length >= 3);
@@ -128,7 +128,7 @@ describe('a restored system', () => {
       a.tell.put('new');
       await new Promise((resolve) => setTimeout(resolve, 10));
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     const a = await named(system, 'a');
     await until(async () => (await a.ask.items()).length >= heard.length);
     a.tell.stopTimers();
@@ -142,7 +142,7 @@ describe('a restored system', () => {
       a.tell.put('more');
       await a.ask.items();
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, restore: snapshot, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, restore: snapshot, logLevel: 'fatal' });
     const [a, child] = [await named(system, 'a'), await named(system, 'child-on-n2')];
     expect(await a.ask.children()).toEqual(['n1/child-on-n1', 'n2/child-on-n2']);
     child.tell.put('what a failure forgets');
@@ -163,7 +163,7 @@ describe('a restored system', () => {
     const snapshot = await snapshotAfter(1, async (system) => {
       await system.spawn(Newest, undefined, { node: 'n1', name: 'newest', mailbox: { capacity: 2 } });
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, restore: snapshot, logLevel: 'fatal' });
     const newest = (await system.whereis<RefOf<typeof Newest>>('newest')) as RefOf<typeof Newest>;
     await system.kill('n1');
     await system.whenUp('n1');
@@ -186,7 +186,7 @@ describe('a restored system', () => {
       await until(async () => (await system.find('keepers')).length === 1);
       await new Promise((resolve) => setTimeout(resolve, 1000));
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, restore: snapshot, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, restore: snapshot, logLevel: 'fatal' });
     const [a, b, c] = (await Promise.all(['a', 'b', 'c'].map((name) => named(system, name)))) as [
       KeeperRef,
       KeeperRef,
@@ -224,14 +224,13 @@ describe('a restored system', () => {
   });
 
   it('shuts down cleanly if a linked actor is missing from the snapshot', async () => {
-    await using first = await createSystem({ defaults: '0.4' });
+    await using first = await createSystem();
     const [a, b] = [await first.spawn(Keeper, undefined, { name: 'a' }), await first.spawn(Keeper)];
     await a.ask.link(b);
     const snapshot = await first.snapshot({ whenIdle: true });
     const { definitions, channels, suspended } = snapshot;
     const actors = snapshot.actors.filter(({ name }) => name === 'a');
     const system = await createSystem({
-      defaults: '0.4',
       restore: { ...snapshot, definitions, channels, suspended, actors },
     });
     await system.stop(await named(system, 'a'));
@@ -252,7 +251,7 @@ describe('a restored system', () => {
       ['a', [{ key: 'keepers', kind: 'offered' }]],
       ['b', []],
     ]);
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, restore: snapshot, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, restore: snapshot, logLevel: 'fatal' });
     const [a, b] = (await Promise.all(['a', 'b'].map((name) => named(system, name)))) as [KeeperRef, KeeperRef];
     const [told] = snapshot.actors.map(({ state }) => (state as { readonly offered: readonly number[] }).offered);
     await until(async () => (await a.ask.offers()).slice(told?.length).includes(1));
@@ -280,7 +279,7 @@ describe('a restored system', () => {
         { from: 'main', to: 'n1', lane: 'answers', messages: [{ type: 'control', op: 'stop', message: stop }] },
       ],
     };
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, restore, logLevel: 'fatal' });
     await until(async () => (await system.whereis('a')) === undefined);
   });
 
@@ -294,7 +293,7 @@ describe('a restored system', () => {
       await until(() => counters()?.failed === 1 && counters()?.enqueued === 3);
     });
     expect(snapshot.actors[0]).toMatchObject({ hasFailed: true, state: undefined });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     expect(await (await named(system, 'a')).ask.items()).toEqual(['first', 'third']);
   });
 
@@ -302,7 +301,7 @@ describe('a restored system', () => {
     const snapshot = await snapshotAfter(1, async (system) => {
       for (let count = 0; count < 5; count++) await system.spawn(Keeper, count, { node: 'n1' });
     });
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: snapshot });
+    await using system = await createSystem({ nodes: 1, restore: snapshot });
     const ids = snapshot.actors.map((actor) => String(system.actorAt(actor)));
     expect(ids).not.toContain(String(await system.spawn(Keeper, 'new', { node: 'n1' })));
     const again = await system.snapshot();
@@ -322,7 +321,7 @@ describe('an actor that was suspended in an await', () => {
       await until(() => system.counters().get('n1')?.begun === 1);
     });
     const before = handles();
-    await expect(createSystem({ defaults: '0.4', nodes: 1, restore: snapshot })).rejects.toMatchObject({
+    await expect(createSystem({ nodes: 1, restore: snapshot })).rejects.toMatchObject({
       code: 'TROUPE_SNAPSHOT_SUSPENDED',
       data: { actors: ['n1/a'], why: ['it awaits'] },
     });
@@ -347,7 +346,7 @@ describe('an actor that was suspended in an await', () => {
       suspended: snapshot.suspended.slice(0, 1),
       actors: snapshot.actors.map((actor) => (actor.name === 'keeper' ? { ...actor, suspended: undefined } : actor)),
     };
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, restore: awake });
+    await using system = await createSystem({ nodes: 2, restore: awake });
     const resumer = (await system.whereis<RefOf<typeof Resumer>>('resumer')) as RefOf<typeof Resumer>;
     expect(await resumer.ask.resumed()).toEqual(['collect 7 items not begun']);
     expect(await resumer.ask.got()).toEqual([['kept', 'asleep']]);
@@ -360,14 +359,12 @@ it('restores a snapshot whose modules have moved, including its refs', async () 
     a.tell.put(a);
   });
   const gone = (url: string): string => url.replace('keeper', 'gone');
-  await expect(
-    createSystem({ defaults: '0.4', nodes: 1, restore: relocateSnapshot(snapshot, gone) }),
-  ).rejects.toMatchObject({
+  await expect(createSystem({ nodes: 1, restore: relocateSnapshot(snapshot, gone) })).rejects.toMatchObject({
     code: 'TROUPE_SNAPSHOT_MISMATCH',
     message: expect.stringContaining('relocateSnapshot'),
   });
   const back = relocateSnapshot(stored(relocateSnapshot(snapshot, gone)), (url) => url.replace('gone', 'keeper'));
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, restore: back });
+  await using system = await createSystem({ nodes: 1, restore: back });
   const a = (await system.whereis('a')) as RefOf<typeof Keeper>;
   expect((await a.ask.items())[1]).toBe(a);
 });
@@ -400,7 +397,7 @@ describe('restoring fails cleanly and says why', () => {
       ...(actor.name === 'broken' && broken),
     }));
     const restore = { ...snapshot, definitions, channels, suspended, actors };
-    await expect(createSystem({ defaults: '0.4', nodes: 3, restore, logLevel: 'fatal' })).rejects.toThrow();
+    await expect(createSystem({ nodes: 3, restore, logLevel: 'fatal' })).rejects.toThrow();
   });
 
   const one = () =>
@@ -480,9 +477,7 @@ describe('restoring fails cleanly and says why', () => {
     it(what, async () => {
       const snapshot = change(await one());
       const before = handles();
-      await expect(
-        createSystem({ defaults: '0.4', nodes: 1, restore: snapshot as SystemSnapshot }),
-      ).rejects.toMatchObject(error);
+      await expect(createSystem({ nodes: 1, restore: snapshot as SystemSnapshot })).rejects.toMatchObject(error);
       await until(() => handles().length <= before.length, 'nothing to be left');
     });
   }

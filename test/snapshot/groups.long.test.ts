@@ -58,7 +58,7 @@ function placesOf(taken: readonly SystemSnapshot[]): Set<string> {
  * Takes `count` snapshots. Then takes more until they cover `places` kinds of pending work, which depends on timing.
  */
 async function takeSnapshots(nodes: number | 'inline', count: number, places = 0): Promise<SystemSnapshot[]> {
-  await using system = await createSystem({ defaults: '0.4', nodes });
+  await using system = await createSystem({ nodes });
   await spawned(system, system.nodes, COINS);
   const taken: SystemSnapshot[] = [];
   const take = async () => decodeSnapshot(encodeSnapshot(await system.snapshot()));
@@ -84,7 +84,7 @@ it.each([
   const taken = await takeSnapshots(nodes, count, places);
   for (const restore of taken) {
     expect(restore.suspended).toEqual([]);
-    await using system = await createSystem({ defaults: '0.4', nodes, restore });
+    await using system = await createSystem({ nodes, restore });
     await pause(5);
     expect(await settled(system, pause)).toBe(COINS * MEMBERS.length);
   }
@@ -100,7 +100,7 @@ it('groups are restored in the simulator under any delays', async () => {
     const before = defineActorSimulation({
       name: 'couriers',
       nodes: [1, 3],
-      options: { defaults: '0.4' },
+      options: {},
       faults,
       run: async (system, world) => {
         await spawned(system, ['main', ...world.nodes], FEW);
@@ -112,7 +112,7 @@ it('groups are restored in the simulator under any delays', async () => {
     const after = defineActorSimulation({
       name: 'couriers-go-on',
       nodes: 1,
-      options: { defaults: '0.4' },
+      options: {},
       from: from as SystemSnapshot,
       faults,
       run: async (system, world) => {
@@ -127,7 +127,7 @@ it('groups are restored in the simulator under any delays', async () => {
 
 it('a restored member keeps its durable writes when it fails', async () => {
   const [restore] = (await takeSnapshots('inline', 1)) as [SystemSnapshot];
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', restore, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 'inline', restore, logLevel: 'fatal' });
   const [member] = (await members(system)) as [CourierRef];
   const { written } = await member.ask.request({ kind: 'stop' });
   await expect(member.ask.request({ kind: 'fail' })).rejects.toThrow();
@@ -138,14 +138,14 @@ it('a restored member keeps its durable writes when it fails', async () => {
 
 it('a group is restored without a stopped member, and messages to it become dead letters', async () => {
   const restore = await (async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     const group = { group: 'couriers', members: { a: {}, b: {}, c: {} }, options: { coins: COINS } };
     const [a, , c] = [...(await spawnGroup(system, Courier, group)).values()];
     await a?.ask.request({ kind: 'say' });
     await c?.[Symbol.asyncDispose]();
     return await system.snapshot();
   })();
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', restore });
+  await using system = await createSystem({ nodes: 'inline', restore });
   const failed: unknown[] = [];
   system.onEvent((event) => event.type === 'failed' && failed.push(event));
   const a = (await system.whereis<CourierRef>('couriers/a')) as CourierRef;
@@ -156,11 +156,11 @@ it('a group is restored without a stopped member, and messages to it become dead
 
 it('a restored member does not participate if its storage was lost with its thread', async () => {
   const restore = await (async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     await spawnGroup(system, Forgetful, { group: 'f', members: { a: {} }, options: { coins: 1 } });
     return await system.snapshot();
   })();
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', restore, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 'inline', restore, logLevel: 'fatal' });
   const member = (await system.whereis<RefOf<typeof Forgetful>>('f/a')) as RefOf<typeof Forgetful>;
   await expect(member.ask.request({ kind: 'say' })).rejects.toMatchObject({
     data: { code: 'TROUPE_CORE_STORAGE_LOST' },
@@ -169,13 +169,13 @@ it('a restored member does not participate if its storage was lost with its thre
 
 it('a snapshot reports a state machine without snapshot support, and cannot be restored', async () => {
   const snapshot = await (async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     await spawnGroup(system, Unrecorded, { group: 'u', members: { a: {} }, options: { coins: 1 } });
     return await system.snapshot({ whenIdle: true });
   })();
   const why = 'its machine has no snapshot';
   expect(snapshot.suspended).toMatchObject([{ actor: 'main/u/a', why }]);
-  await expect(createSystem({ defaults: '0.4', nodes: 'inline', restore: snapshot })).rejects.toMatchObject({
+  await expect(createSystem({ nodes: 'inline', restore: snapshot })).rejects.toMatchObject({
     code: 'TROUPE_SNAPSHOT_SUSPENDED',
     message: expect.stringContaining('Define snapshot and restore for the state machine of each core.'),
     data: { why: [why] },

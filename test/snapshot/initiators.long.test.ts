@@ -14,7 +14,7 @@ import { isConsistent, totalOf } from './money.ts';
 
 describe('a snapshot that an actor takes', () => {
   it('conserves the money of a running bank during concurrent snapshots', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, clock: 'vector' });
+    await using system = await createSystem({ nodes: 2, clock: 'vector' });
     const branches = await bank(system, system.nodes, false);
     const photographers = await Promise.all(
       system.nodes.map((node) => system.spawn(Photographer, undefined, { node, name: `photographer of ${node}` })),
@@ -51,7 +51,7 @@ describe('a snapshot that an actor takes', () => {
   });
 
   it('fails with its node and leaves nothing behind on other nodes', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const keeper = await system.spawn(Keeper, undefined, { node: 'n2' });
     const photographer = await system.spawn(Photographer, undefined, { node: 'n1' });
     const folder = testDirectory();
@@ -75,7 +75,7 @@ describe('a snapshot that an actor takes', () => {
   });
 
   it('validates options as system.snapshot does', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const photographer = await system.spawn(Photographer, undefined, { node: 'n1' });
     expect(await photographer.ask.takeOddly({ timeout: -1 }).catch(codeOf)).toBe('TROUPE_OPTION_INVALID');
     expect(await photographer.ask.takeOddly(5).catch(codeOf)).toBe('TROUPE_OPTION_INVALID');

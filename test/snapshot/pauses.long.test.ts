@@ -44,7 +44,7 @@ const Herald = defineActor(import.meta, 'Herald', {
 });
 
 test('actors handle messages while many others are copied', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const large = Array.from({ length: 2_000 }, (_, index) => ({ index, text: `item ${index}` }));
   const count = 200;
   for (let at = 0; at < count; at++) await system.spawn(Keeper, large);
@@ -68,7 +68,7 @@ test('actors handle messages while many others are copied', async () => {
 });
 
 test('a sender does not wait for its receivers to be copied, and its later messages are not in the snapshot', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const count = 2_000;
   const listeners = await Promise.all(Array.from({ length: count }, () => system.spawn(Listener)));
   const herald = await system.spawn(Herald, listeners);
@@ -110,7 +110,7 @@ const Giver = defineActor(import.meta, 'Giver', {
 });
 
 test('a snapshot is retried if an external promise resumes an actor before it is copied', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   const keeper = await system.spawn(Keeper);
   const count = 1_000;
   for (let at = 0; at < count; at++) (await system.spawn(Giver, keeper)).tell.give();
@@ -134,7 +134,7 @@ test('a snapshot is retried if an external promise resumes an actor before it is
 });
 
 test('inbound messages are intercepted only while a snapshot is in progress', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+  await using system = await createSystem({ nodes: 1 });
   const { arrivals } = system.kernel;
   const plain = arrivals.receive;
   await system.snapshot();
@@ -176,7 +176,7 @@ const Ledger = defineActor(import.meta, 'Ledger', {
 });
 
 test('other actors run while a large state is copied, and messages to its actor wait', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const large = await system.spawn(Ledger, undefined, { name: 'ledger' });
   const small = await system.spawn(Keeper);
   const taking = Promise.all([system.snapshot(), system.snapshot()]);
@@ -202,7 +202,7 @@ test('other actors run while a large state is copied, and messages to its actor 
 });
 
 test('an actor that is stopped while it is copied is recorded with its earlier state', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const large = await system.spawn(Ledger);
   let isTaking = true;
   const taking = system.snapshot().finally(() => {

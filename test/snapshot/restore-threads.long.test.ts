@@ -8,7 +8,7 @@ import { Keeper } from './fixtures/keeper.ts';
 import { Heavy } from './fixtures/orderly.ts';
 
 export const Store = definePbft(import.meta, 'Store', keyValue());
-const SETTINGS = { defaults: '0.4', logLevel: 'fatal' } as const;
+const SETTINGS = { logLevel: 'fatal' } as const;
 
 it('restores one state that takes longer to decode than hangTimeout', async () => {
   await using original = await createSystem({ ...SETTINGS, nodes: 'inline' });

@@ -37,14 +37,14 @@ it.each([
 ] as const)('the %s clock orders new events after restored timestamps', async (clock, { compare }) => {
   const names = ['main', 'n1'];
   const snapshot = await (async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, clock });
+    await using system = await createSystem({ nodes: 1, clock });
     for (const node of names) {
       const dated = await system.spawn(Dated, undefined, { node, name: `on ${node}` });
       for (let event = 0; event < 20; event++) await dated.ask.date();
     }
     return await system.snapshot({ whenIdle: true });
   })();
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, clock, restore: snapshot });
+  await using system = await createSystem({ nodes: 1, clock, restore: snapshot });
   for (const node of names) {
     const dated = (await system.whereis(`on ${node}`)) as RefOf<typeof Dated>;
     const { before, sent, now } = (await dated.ask.date()) as { before: never; sent: never; now: never };
@@ -53,7 +53,7 @@ it.each([
 });
 
 it('a periodic timer that is due during a snapshot keeps running', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  await using system = await createSystem({ nodes: 'inline' });
   const all = await Promise.all(Array.from({ length: 1_000 }, () => system.spawn(Beating)));
   await Promise.all(all.map((beating) => beating.ask.beat()));
   for (let taken = 0; taken < 5; taken++) {
@@ -69,13 +69,13 @@ for (const [host, nodes] of [
   describe(`a system restored from a snapshot, ${host}`, () => {
     it('keeps running and conserves its money', { tags: 'full' }, async () => {
       const taken = await (async () => {
-        await using system = await createSystem({ defaults: '0.4', nodes });
+        await using system = await createSystem({ nodes });
         return await busy(system);
       })();
       for (const snapshot of taken) {
         expect(totalOf(snapshot)).toBe(TOTAL);
         expect([...messagesNotBegun(snapshot)].length).toBeGreaterThan(0);
-        await using system = await createSystem({ defaults: '0.4', nodes, restore: snapshot });
+        await using system = await createSystem({ nodes, restore: snapshot });
         const branches = await Promise.all(
           snapshot.actors.flatMap(({ name }) => (name === undefined ? [] : [system.whereis(name)])),
         );

@@ -49,7 +49,7 @@ test('a snapshot fails immediately while a node is restarting, and names the nod
   const simulation = defineActorSimulation({
     name: 'a-node-comes-up',
     nodes: 2,
-    options: { defaults: '0.4' },
+    options: {},
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     run: async (system, world) => {
       const isDown = new Promise<void>((resolve) => {
@@ -85,7 +85,7 @@ test('a node that crashes while copying suspended actors leaves no async hook en
   const simulation = defineActorSimulation({
     name: 'a-crash-between-two-slices',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
     run: async (system, world) => {
       for (let count = 0; count < 600; count++)

@@ -26,7 +26,7 @@ const Bank = defineActor(import.meta, 'BusyBank', {
 });
 
 it('a snapshot has a consistent copy of a large state that a suspended handler keeps changing', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  await using system = await createSystem({ nodes: 'inline' });
   const bank = await system.spawn(Bank, undefined, { name: 'bank' });
   bank.tell.trade();
   await started.promise;

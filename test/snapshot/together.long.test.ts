@@ -19,7 +19,7 @@ describe.each(CASES)('a snapshot of a system %s', (_what, options) => {
   it('conserves its money, also after a restore', async () => {
     let bytes = new Uint8Array();
     {
-      await using system = await createSystem({ defaults: '0.4', ...options });
+      await using system = await createSystem({ ...options });
       const branches = await bank(system, system.nodes, false);
       for (const branch of branches) branch.tell.start(1_000_000_000);
       let found = 0;
@@ -34,7 +34,7 @@ describe.each(CASES)('a snapshot of a system %s', (_what, options) => {
       expect(found).toBeGreaterThan(0);
       expect(await settle(system, branches)).toBe(TOTAL);
     }
-    await using again = await createSystem({ defaults: '0.4', ...options, restore: decodeSnapshot(bytes) });
+    await using again = await createSystem({ ...options, restore: decodeSnapshot(bytes) });
     const branches = await Promise.all(Array.from({ length: BRANCHES }, (_, at) => again.whereis(`b${at}`)));
     expect(await settle(again, branches as never)).toBe(TOTAL);
   });

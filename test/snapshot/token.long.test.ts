@@ -37,7 +37,7 @@ for (const nodes of ['inline', 3] as const) {
   test(`the token is never lost or duplicated, ${nodes === 'inline' ? nodes : 'on threads'}`, async () => {
     const taken: SystemSnapshot[] = [];
     {
-      await using system = await createSystem({ defaults: '0.4', nodes });
+      await using system = await createSystem({ nodes });
       await ring(system, 5);
       for (let count = 0; count < 100; count++) {
         taken.push(await system.snapshot());
@@ -46,7 +46,7 @@ for (const nodes of ['inline', 3] as const) {
     }
     expect(taken.map(tokensOf)).toEqual(Array(100).fill(1));
     const [last] = taken.slice(-1);
-    await using system = await createSystem({ defaults: '0.4', nodes, restore: last as SystemSnapshot });
+    await using system = await createSystem({ nodes, restore: last as SystemSnapshot });
     const first = (await system.whereis<HolderRef>('h0')) as HolderRef;
     const before = await first.ask.round();
     while ((await first.ask.round()) <= before);
@@ -56,7 +56,7 @@ for (const nodes of ['inline', 3] as const) {
 
 /** Returns a snapshot in which the token is in flight between nodes. */
 async function underWay(): Promise<SystemSnapshot> {
-  await using system = await createSystem({ defaults: '0.4', nodes: 2 });
+  await using system = await createSystem({ nodes: 2 });
   await ring(system, 3);
   for (;;) {
     const snapshot = await system.snapshot();
@@ -76,7 +76,7 @@ test('the simulator resumes a snapshot of a threaded system under faults', async
 });
 
 test('the explorer tries every delivery order of the messages in flight', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 2 });
+  await using system = await createSystem({ nodes: 2 });
   const c = await system.spawn(Keeper, undefined, { node: 'main', name: 'c' });
   for (const node of ['n1', 'n2']) {
     const keeper = await system.spawn(Keeper, undefined, { node });

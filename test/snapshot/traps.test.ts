@@ -33,7 +33,7 @@ async function two(system: System) {
 
 describe('messages sent before the snapshot', () => {
   it('appear exactly once, in a state, a mailbox or a channel', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2 });
+    await using system = await createSystem({ nodes: 2 });
     const { a, b } = await two(system);
     let told = 0;
     for (let round = 0; round < 30; round++) {
@@ -54,7 +54,7 @@ describe('messages sent before the snapshot', () => {
 
 describe('concurrent snapshots', () => {
   it('are complete and have distinct ids', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2 });
+    await using system = await createSystem({ nodes: 2 });
     const { a } = await two(system);
     for (let item = 0; item < 100; item++) a.tell.tellOther(item);
     const all = await Promise.all(Array.from({ length: 8 }, () => system.snapshot()));
@@ -63,7 +63,7 @@ describe('concurrent snapshots', () => {
   });
 
   it('are rejected beyond a node’s limit', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     await system.spawn(Keeper);
     const ends = await Promise.allSettled(Array.from({ length: 10 }, () => system.snapshot()));
     const refused = ends.flatMap((end) => (end.status === 'rejected' ? [aborted(end.reason)] : []));
@@ -74,7 +74,7 @@ describe('concurrent snapshots', () => {
 
 describe('nodes without traffic', () => {
   it('are included', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 3 });
+    await using system = await createSystem({ nodes: 3 });
     await system.spawn(Keeper, 'alone', { node: 'n3', name: 'alone' });
     const snapshot = await system.snapshot();
     expect(snapshot.nodes.map(({ name }) => name)).toEqual(['main', 'n1', 'n2', 'n3']);
@@ -84,7 +84,7 @@ describe('nodes without traffic', () => {
 
 describe('a recorded state', () => {
   it('is a copy that later changes do not affect', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const keeper = await system.spawn(Keeper, { deep: [1] }, { name: 'a' });
     const snapshot = await system.snapshot();
     const items = (await keeper.ask.items()) as { deep: number[] }[];
@@ -96,7 +96,6 @@ describe('a recorded state', () => {
 
   it('is the state at the start, even if thousands of actors run, fail, stop and start during the copy', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       logLevel: 'fatal',
       supervision: { intensity: 1_000_000 },
     });
@@ -125,7 +124,7 @@ describe('a recorded state', () => {
 
 describe('self-sends, timers, and queued and stashed messages', () => {
   it('are included', async () => {
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     const keeper = await system.spawn(Keeper, undefined, { name: 'a' });
     keeper.tell.aside('aside');
     keeper.tell.after(50_000);
@@ -151,7 +150,7 @@ describe('self-sends, timers, and queued and stashed messages', () => {
 
 describe('a node crash during a snapshot', () => {
   it('aborts the snapshot and is named, and a snapshot after the restart is complete', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     const { a, b } = await two(system);
     const folder = testDirectory();
     const mayGoOn = join(folder, 'go on');

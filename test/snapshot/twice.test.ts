@@ -97,7 +97,6 @@ async function run(stages: readonly Stage[], first: number, frontNode: string, s
   if (restore?.actors.some(({ definition }) => definition.endsWith('#Session'))) release.loadSession();
   const main = () =>
     createSystem({
-      defaults: '0.4',
       nodes: nodes.map((name) => ({ name, restarts: 100 })),
       ...(process && { cluster: clusterOf(process) }),
       ...(restore && { restore }),
@@ -164,7 +163,7 @@ function inCluster(
   const main = ({ name }: { name: string }): Promise<System> => {
     const restore = snapshots[name];
     const options = { nodes: 2, cluster: clusterOf(name), definitions: [release.Shard] };
-    return createSystem({ defaults: '0.4', ...options, ...(restore && { restore }) });
+    return createSystem({ ...options, ...(restore && { restore }) });
   };
   return simulateProcesses({ processes: replicas(Object.keys(snapshots), main) }, async (world) => {
     await allUp(world);
@@ -239,7 +238,7 @@ it('keeps the placements of a whole cluster that is restored in one system, and 
   for (const _ of ['first', 'second']) {
     const restore = decodeSnapshot(encodeSnapshot(snapshot as SystemSnapshot));
     const nodes = restore.nodes.filter(({ name }) => name !== 'main').map(({ name }) => ({ name }));
-    const main = () => createSystem({ defaults: '0.4', nodes: nodes.toReversed(), restore });
+    const main = () => createSystem({ nodes: nodes.toReversed(), restore });
     await simulateProcesses({ processes: { main } }, async (world) => {
       await allUp(world);
       expect(await world.call('main', (system) => routeFrom(system, release, 6))).toBe(before);

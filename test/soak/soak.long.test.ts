@@ -39,7 +39,6 @@ it(`a soak of ${SECONDS} s`, { timeout: (SECONDS + 240) * 1_000 }, async () => {
   console.log(`TROUPE_SOAK_SEED=${SEED} TROUPE_SOAK_SECONDS=${SECONDS} npm run test:long -- test/soak`);
   const folder = testDirectory();
   const system = await createSystem({
-    defaults: '0.4',
     nodes,
     logger: SILENT,
     handleSigterm: false,

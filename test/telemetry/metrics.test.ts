@@ -19,7 +19,7 @@ const Odd = defineActor(import.meta, 'a"b\\c\nd', {
 
 describe('the Prometheus text', () => {
   it('has the counters, mailbox depths and handler times of every node', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     await using telemetry = await instrument(system);
     const spawn = () => system.spawn(Service, undefined, { node: 'n1' });
     const [quick, busy, busier] = [await spawn(), await spawn(), await spawn()];
@@ -57,7 +57,6 @@ describe('the Prometheus text', () => {
 
   it('is available while a node is blocked, and its totals survive the restart of the node', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: [{ name: 'n1', hangTimeout: false }],
       logLevel: 'fatal',
     });
@@ -81,7 +80,6 @@ describe('the Prometheus text', () => {
 
   it('escapes label values, and continues after a one-for-all restart', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       supervision: { strategy: 'one-for-all' },
       logLevel: 'fatal',
     });
@@ -94,7 +92,7 @@ describe('the Prometheus text', () => {
   });
 
   it('has the final counters after the system has stopped', async () => {
-    const system = await createSystem({ defaults: '0.4', nodes: 1 });
+    const system = await createSystem({ nodes: 1 });
     await using telemetry = await instrument(system);
     await system.spawn(Service, undefined, { node: 'n1' });
     await system.drain();
@@ -110,7 +108,7 @@ class OnDemand extends MetricReader {
 
 it('OpenTelemetry metrics have the same figures', async () => {
   const reader = new OnDemand();
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   await using _telemetry = await instrument(system, { meterProvider: new MeterProvider({ readers: [reader] }) });
   const service = await system.spawn(Service);
   await service.ask.id();
@@ -131,7 +129,7 @@ it('OpenTelemetry gets every series of a metric that exceeds its default cardina
   const on = Object.fromEntries(names.map((name) => [name, () => 0]));
   const Many = defineActor(import.meta, 'Many', { init: () => ({}), on });
   const reader = new OnDemand();
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   await using _telemetry = await instrument(system, { meterProvider: new MeterProvider({ readers: [reader] }) });
   const { ask } = (await system.spawn(Many)) as unknown as { ask: Record<string, () => Promise<number>> };
   for (const value of [1, 2]) {
@@ -149,7 +147,7 @@ it('OpenTelemetry gets every series of a metric that exceeds its default cardina
 });
 
 it('instrument rejects invalid arguments and a second call', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const rejection = (call: Promise<unknown>, text: string) =>
     expect(call).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID', message: expect.stringContaining(text) });
   await rejection(instrument({} as never), 'a system from createSystem');

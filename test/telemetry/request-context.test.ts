@@ -58,7 +58,6 @@ onEveryHost('the request context with a logical clock', { clock: 'vector', trace
 
 it('the request context reaches a node with redelivery, also after the node restarts', async () => {
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: [{ name: 'n1', redeliver: 'begun' }],
     logLevel: 'fatal',
   });
@@ -72,7 +71,7 @@ it('the request context reaches a node with redelivery, also after the node rest
 });
 
 it('the request context travels only while the system is instrumented', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const service = await system.spawn(Service);
   const seen = () => as('ann', () => service.ask.id());
   expect(await seen()).toBeUndefined();

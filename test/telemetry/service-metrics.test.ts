@@ -23,7 +23,7 @@ import { scrape } from './fixtures/scrape.ts';
 const THREE = { nodes: { a: 'main', b: 'main', c: 'main' }, storage: 'memory' } as const;
 
 async function instrumented(options?: TelemetryOptions) {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   const telemetry = await instrument(system, options);
   /** Advances the clock until the promise settles. */
   async function run<T>(promise: Promise<T>): Promise<T> {
@@ -167,7 +167,7 @@ it('a reminder is overdue until its effect is saved', async () => {
 
 it('a store reports the size of its files', async () => {
   const directory = testDirectory();
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   await using telemetry = await instrument(system);
   await using _entities = await entity.start(system, { entities: [Alarm], storage: { directory } });
   const entries = await readdir(directory, { recursive: true, withFileTypes: true });

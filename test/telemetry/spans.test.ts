@@ -39,7 +39,7 @@ describe.each([
   { nodes: 2, here: 'n1', there: 'n2' },
 ])('spans with nodes: $nodes', ({ nodes, here, there }) => {
   it('form one trace for each request, and are flushed when the system drains', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes });
+    await using system = await createSystem({ nodes });
     await instrument(system, { tracing });
     const first = await system.spawn(Service, undefined, { node: here, name: 'first' });
     const second = await system.spawn(Service, undefined, { node: there });
@@ -83,7 +83,7 @@ describe.each([
 });
 
 it('spans are flushed when the telemetry is disposed', async () => {
-  await using system = await createSystem({ defaults: '0.4' });
+  await using system = await createSystem();
   const telemetry = await instrument(system, { tracing });
   const service = await system.spawn(Service);
   await inSpan('a', () => service.ask.id());
@@ -92,7 +92,7 @@ it('spans are flushed when the telemetry is disposed', async () => {
 });
 
 it('a tracing module that fails to load rejects instrument and leaves the system uninstrumented', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+  await using system = await createSystem({ nodes: 1 });
   await expect(instrument(system, { tracing: new URL('./missing.ts', import.meta.url) })).rejects.toMatchObject({
     code: 'TROUPE_MODULE_LOAD',
     message: expect.stringContaining('missing.ts'),

@@ -147,7 +147,7 @@ for (const [name, options, node] of hosts) {
 }
 
 it('runs 5,000 small tasks together, and loses only the one that exits its thread', async () => {
-  await using run = await running({ defaults: '0.4' });
+  await using run = await running({});
   const inputs = Array.from({ length: 5_000 }, (_, n) => (n === 3_000 ? null : { [`key${n % 3}`]: n, at: { n } }));
   const outcomes = await Promise.all(inputs.map((input) => settled(run.system.compute(echoOrExit, input))));
   expect(outcomes).toEqual(inputs.map((input) => input ?? 'TROUPE_COMPUTE_LOST'));

@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Archive, convert, Folder, Printer } from './fixtures/documents.ts';
 
 const OPTIONS = {
-  defaults: '0.4',
   compute: { threads: 1 },
   askTimeout: 50_000,
   logLevel: 'fatal',

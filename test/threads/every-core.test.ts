@@ -13,13 +13,13 @@ const logger = pino({ level: 'error' }, { write: (line) => messages.push(JSON.pa
 let system: System;
 let parent: RefOf<typeof Parent>;
 beforeAll(async () => {
-  system = await createSystem({ defaults: '0.4', nodes: 2, logger: logger.child({}), askTimeout: 30_000 });
+  system = await createSystem({ nodes: 2, logger: logger.child({}), askTimeout: 30_000 });
   parent = await system.spawn(Parent, undefined, { node: 'n1' });
 });
 afterAll(() => system[Symbol.asyncDispose]());
 
 it("nodes: 'auto' starts at most one worker per CPU core", async () => {
-  await using auto = await createSystem({ defaults: '0.4', nodes: 'auto' });
+  await using auto = await createSystem({ nodes: 'auto' });
   expect(auto.nodes).toContain('n1');
   expect(auto.nodes.length).toBeLessThanOrEqual(1 + availableParallelism());
 });

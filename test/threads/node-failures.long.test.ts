@@ -39,7 +39,7 @@ it('a bundled system fails with advice to use the bundler plugin', async () => {
   const file = join(folder, 'bundle.mjs');
   await build({ input, platform: 'node', output: { file, codeSplitting: false }, logLevel: 'silent' });
   const { createSystem } = await import(pathToFileURL(file).href);
-  await expect(createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' })).rejects.toMatchObject({
+  await expect(createSystem({ nodes: 1, logLevel: 'fatal' })).rejects.toMatchObject({
     code: 'TROUPE_NODE_START',
     message: expect.stringContaining('is missing because Troupe was bundled: use the plugin in'),
   });

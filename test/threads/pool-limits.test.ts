@@ -77,7 +77,7 @@ it.each([
   [{ hangTimeout: '5' }, 'compute.hangTimeout'],
   [{ resourceLimits: { maxOldGenerationSizeMb: 1 } }, 'compute.resourceLimits'],
 ])('rejects the options %j', async (compute, text) => {
-  await expect(createSystem({ defaults: '0.4', nodes: 'inline', compute: compute as never })).rejects.toMatchObject({
+  await expect(createSystem({ nodes: 'inline', compute: compute as never })).rejects.toMatchObject({
     code: 'TROUPE_OPTION_INVALID',
     message: expect.stringContaining(text),
   });

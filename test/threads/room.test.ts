@@ -15,7 +15,7 @@ it.each(['inside', 'outside'])('keeps the slot of a caller %s an actor while the
 });
 
 it('accepts the tells of producers on every thread', async () => {
-  await using run = await running({ defaults: '0.4', nodes: 2, askTimeout: 60_000 });
+  await using run = await running({ nodes: 2, askTimeout: 60_000 });
   const { system } = run;
   for (const overflow of ['fail', 'block'] as const)
     for (const node of ['main', 'n1']) {

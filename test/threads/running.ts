@@ -24,7 +24,7 @@ export async function running(options: CreateOptions): Promise<Running> {
   const log: LogRecord[] = [];
   const events: SystemEvent[] = [];
   const waiting: ((event: SystemEvent) => void)[] = [];
-  const system = await createSystem({ defaults: '0.4', handleSigterm: false, logger: recorder(log), ...options });
+  const system = await createSystem({ handleSigterm: false, logger: recorder(log), ...options });
   system.onEvent((event) => {
     events.push(event);
     for (const tell of [...waiting]) tell(event);

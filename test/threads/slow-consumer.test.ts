@@ -10,7 +10,7 @@ const LONG = { timeout: 50_000 };
 
 it('an actor answers while its neighbour has paused their sender', { timeout: 60_000 }, async () => {
   const books = openBooks();
-  await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal', handleSigterm: false });
+  await using system = await createSystem({ nodes: 1, logLevel: 'fatal', handleSigterm: false });
   const [slow, quick] = [await system.spawn(Sink), await system.spawn(Sink)];
   const stall = new AbortController();
   slow.ask.sleep(60_000, { ...LONG, signal: stall.signal }).catch(() => {});

@@ -7,7 +7,7 @@ import { count } from './fixtures/held-import.ts';
 import { Looper } from './fixtures/long-loops.ts';
 import { running, settled } from './running.ts';
 
-const OPTIONS = { defaults: '0.4', nodes: [{ name: 'n1', hangTimeout: 800 }], askTimeout: 60_000 } as const;
+const OPTIONS = { nodes: [{ name: 'n1', hangTimeout: 800 }], askTimeout: 60_000 } as const;
 
 it.concurrent.each(['whereis', 'spawn', 'room', 'item'] as const)('spares a loop that awaits %s', async (awaited) => {
   await using run = await running(OPTIONS);
@@ -20,7 +20,7 @@ it.concurrent('spares a node that runs many slow inits', async () => {
 });
 
 it('lets a node answer the watchdog while it awaits a hit in the near cache', async () => {
-  await using run = await running({ defaults: '0.4', nodes: 'inline', askTimeout: 60_000 });
+  await using run = await running({ nodes: 'inline', askTimeout: 60_000 });
   const { system } = run;
   await using cache = await start(system, { nodes: ['main'], near: { ttl: Infinity } });
   await cache.set('key', 1);
@@ -36,7 +36,7 @@ it('lets a node answer the watchdog while it awaits a hit in the near cache', as
 });
 
 it('keeps the thread of a task that is cancelled during its import, and does not run the task', async () => {
-  await using run = await running({ defaults: '0.4', nodes: 'inline', compute: { threads: 1 } });
+  await using run = await running({ nodes: 'inline', compute: { threads: 1 } });
   const channel = new BroadcastChannel('held import');
   onTestFinished(() => channel.close());
   const controller = new AbortController();

@@ -18,7 +18,7 @@ const FILES = {
     import { startEntities } from 'troupe/entity';
     import { createGateway } from 'troupe/web';
     import { Counter } from './counter.ts';
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     await startEntities(system, { entities: [Counter], storage: 'memory' });
     const gateway = createGateway(system, {
       authenticate: () => ({ id: 'ann' }),
@@ -27,7 +27,7 @@ const FILES = {
         return { counter: { add: counter.ask('add'), count: counter.view('count') } };
       },
     });
-    const { ask, follow } = createClient<typeof gateway>({ defaults: '0.4', url: 'http://localhost/api', fetch: gateway.fetch }).counter('a');
+    const { ask, follow } = createClient<typeof gateway>({ url: 'http://localhost/api', fetch: gateway.fetch }).counter('a');
     const added: number = await ask.add();
     for await (const count of follow.count()) {
       console.log(added + count);

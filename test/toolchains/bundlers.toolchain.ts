@@ -93,7 +93,7 @@ const CLUSTER = {
     import { Counter } from './actors.ts';
     const servers = process.argv.slice(2);
     const definitions = new URL('./actors.ts', import.meta.url);
-    const join = (process) => createSystem({ defaults: '0.4', nodes: 1, definitions, cluster: nats({ servers, name: 'test', process }) });
+    const join = (process) => createSystem({ nodes: 1, definitions, cluster: nats({ servers, name: 'test', process }) });
     async function main() {
       await using a = await join('a');
       await using b = await join('b');

@@ -41,7 +41,7 @@ async function useServer({ folder }: Project, args: readonly string[], count: nu
   const server = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'ignore', 'inherit'] });
   onTestFinished(() => void server.kill('SIGKILL'));
   const [url, headers] = [`http://127.0.0.1:${port}/api`, { authorization: 'Bearer demo' }];
-  const { ask, follow } = createClient<Api>({ defaults: '0.4', url, headers, timeout: 200_000 }).counter('ann');
+  const { ask, follow } = createClient<Api>({ url, headers, timeout: 200_000 }).counter('ann');
   const counts = follow.count();
   expect((await counts.next()).value).toBe(count);
   expect(await ask.add()).toBe(count + 1);

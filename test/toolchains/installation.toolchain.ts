@@ -51,7 +51,7 @@ test('the inspector serves its prebuilt page, and reads a worker node', async ()
   const main = `
     import { createSystem } from 'troupe';
     import { inspect } from 'troupe/inspector';
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     const url = await inspect(system);
     const page = await (await fetch(url)).text();
     const actors = await (await fetch(new URL('api/actors' + url.search, url))).json();

@@ -19,7 +19,7 @@ const TESTS = `
   import { Counter } from './src/actors';
   import { run } from './src/run';
   test('test kit', async () => {
-    await using system = await testSystem({ defaults: '0.4' });
+    await using system = await testSystem();
     const counter = await system.spawn(Counter, 1);
     expect(await counter.ask.add(2)).toStrictEqual({ total: 5, isMainThread: true });
   });

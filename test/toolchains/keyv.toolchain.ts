@@ -9,7 +9,7 @@ const TESTS = `
   import { createSystem } from 'troupe';
   import { keyvStore, start } from 'troupe/cache';
   import * as vitest from 'vitest';
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const cache = await start(system, { nodes: { a: 'main', b: 'main', c: 'main' }, near: true });
   vitest.afterAll(() => system[Symbol.asyncDispose]());
   keyvTestSuite(vitest, Keyv, () => keyvStore(cache));`;

@@ -73,7 +73,7 @@ export const program = (suffix: string): Files => ({
     import { Counter } from './actors${suffix}';
     import { square } from './tasks${suffix}';
     export async function run(): Promise<string> {
-      await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+      await using system = await createSystem({ nodes: 1 });
       const counter = await system.spawn(Counter, 2, { node: 'n1' });
       const [added, squared] = [await counter.ask.add(20), await system.compute(square, 7)];
       const onThreads = !added.isMainThread && !squared.isMainThread;
@@ -107,7 +107,7 @@ export const WITH_RAFT: Files = {
     const options = { definitions: new URL('./actors.js', import.meta.url) };
     const load = new Function('url', 'return import(url)');
     void run().then(async (output) => {
-      await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+      await using system = await createSystem({ nodes: 1 });
       await using group = await start(system, { machine: Store, nodes: ['n1'], storage: 'memory' });
       using store = new KeyValueStore(group);
       await store.put('output', output);

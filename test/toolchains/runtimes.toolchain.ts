@@ -13,7 +13,7 @@ const HANG = `
   import { createSystem, defineActor } from 'troupe';
   const Spinner = defineActor(import.meta, 'Spinner', { init: () => ({}), on: { spin() { for (;;); } } });
   if (isMainThread) {
-    await using system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1', hangTimeout: 2_000 }], logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: [{ name: 'n1', hangTimeout: 2_000 }], logLevel: 'fatal' });
     const spinner = await system.spawn(Spinner, undefined, { node: 'n1' });
     console.log(await spinner.ask.spin(undefined, { timeout: 30_000 }).catch((error) => error.code));
   }`;

@@ -111,7 +111,7 @@ export const MAIN = `
   for (const service of services)
     for (const seed of seeds.split(',')) {
       const processes = { db, api: ({ load }) => load(new URL(service, import.meta.url)) };
-      const simulation = { name: 'packages', defaults: '0.4', processes, safetyTicks: 3000, run };
+      const simulation = { name: 'packages', processes, safetyTicks: 3000, run };
       const { hash, violation, logs, evidence } = await runProcesses(simulation, new RandomChooser(Number(seed)));
       const hooks = logs.filter(({ text }) => text === 'hook SIGTERM').length;
       console.log(JSON.stringify({ service, seed, hash, hooks, exits: evidence.exits, errors: evidence.errors, violation: violation?.message }));

@@ -30,7 +30,7 @@ beforeAll(async () => {
   for (const stream of [child.stdout, child.stderr]) stream?.on('data', (text) => (output += text));
   [port] = await once(child, 'message');
   const url = `http://127.0.0.1:${port}/api`;
-  room = createClient<Api>({ defaults: '0.4', url, headers: { authorization: 'ann' } }).room('a');
+  room = createClient<Api>({ url, headers: { authorization: 'ann' } }).room('a');
   tokens = room.follow.tokens();
   await room.ask.echo('');
 }, 120_000);

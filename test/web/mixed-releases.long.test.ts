@@ -36,7 +36,6 @@ it.skipIf(!hasCommit(PREVIOUS_RELEASE) || !hasNatsServer())(
         const user = `${home.name} ${round}`;
         let [target, receipts] = [home, 0];
         const { counter } = createClient<typeof gateway>({
-          defaults: '0.4',
           url: `http://${other.address}/api`,
           headers: { authorization: user },
           fetch: (request, init) =>

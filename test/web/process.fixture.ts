@@ -6,7 +6,7 @@ import { createSystem } from 'troupe';
 import { WebSocketServer } from 'ws';
 import { startApi } from './api.fixture.ts';
 
-const system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'error' });
+const system = await createSystem({ nodes: 'inline', logLevel: 'error' });
 const { gateway } = await startApi(system, 'memory', { callsPerSecond: 100_000 });
 const server = createServer((request, response) =>
   gateway.handle(request, response, () => {

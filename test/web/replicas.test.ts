@@ -11,7 +11,7 @@ import { Counter } from './definitions.fixture.ts';
 /** Each process has a counter of its own, so a reply shows which one has the session. */
 async function replica() {
   const cluster = nats({ servers: '127.0.0.1:4222', name: 'web', process: hostname() });
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline', cluster });
+  const system = await createSystem({ nodes: 'inline', cluster });
   await system.spawn(Counter, undefined, { name: 'c' });
   const gateway = createGateway(system, {
     limits: { callsPerSecond: 5 },
@@ -35,7 +35,6 @@ it('reaches a session through another process of the cluster, and reports a gap 
     await world.sleep(2_000);
     let [target, connection] = ['a', new AbortController()];
     const { ask, follow } = createClient<Api>({
-      defaults: '0.4',
       url: 'http://balancer:3000/api',
       async fetch(request, init) {
         const signal = AbortSignal.any([init.signal as AbortSignal, connection.signal]);
@@ -64,7 +63,6 @@ it('spreads calls beyond the rate over time, and waits as long as Retry-After sa
     await allUp(world);
     const statuses = [429];
     const { ask } = createClient<Api>({
-      defaults: '0.4',
       url: 'http://a:3000/api',
       async fetch(request, init) {
         const status = statuses.shift();

@@ -50,7 +50,7 @@ const anyOf = (...values: number[]): number => values[Math.floor(Math.random() *
 
 /** Each start has other limits. The smaller budgets hold a few calls. */
 async function main() {
-  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const system = await createSystem({ nodes: 1 });
   const limits = {
     callTimeout: anyOf(200, 2_000, 2_000),
     callsPerSecond: anyOf(4, 8, 200),
@@ -196,7 +196,6 @@ function connect(
     url.replace('3000', `${world.pick('replica', PORTS)}`) + (cookie ? `?cookie=${cookie()}` : '');
   let losses = world.choose('lost responses', 3);
   return createClient<Api>({
-    defaults: '0.4',
     url: 'http://server:3000/api',
     timeout: 300_000,
     ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world, route) }),

@@ -28,7 +28,7 @@ beforeEach(() => {
 });
 
 async function main() {
-  const system = await createSystem({ defaults: '0.4', nodes: 1 });
+  const system = await createSystem({ nodes: 1 });
   return await start(system, { workflows: [Work, Parent, Child], storage: { directory: 'data' } });
 }
 
@@ -37,7 +37,6 @@ it('parks the step that ends its thread, and completes the steps beside it', { t
   const outcomes: unknown[] = [];
   const simulation = defineProcessSimulation({
     name: 'poison',
-    defaults: '0.4',
     processes: { a: main },
     faults: false,
     safetyTicks: 600_000,
@@ -64,7 +63,6 @@ it('parks a function that ends its thread when it gets the result of a child', {
   const outcomes: unknown[] = [];
   const simulation = defineProcessSimulation({
     name: 'poison',
-    defaults: '0.4',
     processes: { a: main },
     faults: false,
     safetyTicks: 600_000,
@@ -93,11 +91,10 @@ it('starts no suspect while its process waits for other steps to stop', { timeou
   );
   const simulation = defineProcessSimulation({
     name: 'stop',
-    defaults: '0.4',
     processes: {
       async a() {
         const cluster = nats({ servers: 'broker:4222', name: 'stop', process: 'a' });
-        const system = await createSystem({ defaults: '0.4', nodes: 'inline', cluster });
+        const system = await createSystem({ nodes: 'inline', cluster });
         return await start(system, { workflows: [Slow], storage });
       },
     },

@@ -20,7 +20,7 @@ it('pages through the runs with a prefix, with and without a status', async () =
 });
 
 it.each([0, 1, 2, 3, 5, 8, 13, 50])('closes without the clock, %i turns after a call began', async (turns) => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const W = define((flow) => flow.step('a', () => 1).then(() => flow.step('b', never)));
   const workflows = await start(system, { workflows: [W], storage: 'memory' });
   const call = workflows.run(W, undefined, { id: 'r' }).catch((error: { code: string }) => error.code);

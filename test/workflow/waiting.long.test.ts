@@ -26,7 +26,7 @@ const activeIn = async (workflows: Workflows) => ((await workflows.status()).get
 
 it('keeps 100,000 waiting runs out of memory, also after a restart', { tags: 'full', timeout: 600_000 }, async () => {
   const folder = testDirectory();
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline', logLevel: 'error' });
+  await using system = await createSystem({ nodes: 'inline', logLevel: 'error' });
   const options = { workflows: [Waiting], storage: { directory: join(folder, 'data') } };
   await using first = await start(system, options);
   let next = 0;

@@ -9,7 +9,7 @@ it('a system with many nodes that logs does not trigger a listener leak warning'
   process.on('warning', warned);
   stderr.setMaxListeners(stderr.listenerCount('error') + 1);
   try {
-    await using system = await createSystem({ defaults: '0.4', nodes: 2 });
+    await using system = await createSystem({ nodes: 2 });
     await system.kill('n1');
     await system.whenUp('n1');
   } finally {

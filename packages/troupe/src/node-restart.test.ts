@@ -4,7 +4,7 @@ import { createSystem } from './index.ts';
 
 describe('actors on a restarted node', () => {
   it('reach each other through the refs they were spawned with, which keep their identity', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const second = await system.spawn(Second, undefined, { node: 'n1' });
     const first = await system.spawn(First, second, { node: 'n1' });
     expect(await first.ask.ask(1)).toBe(2);
@@ -18,7 +18,6 @@ describe('actors on a restarted node', () => {
 
   it('reply as soon as whenUp resolves', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: [{ name: 'lasting' }, { name: 'once', restarts: 0 }],
       logLevel: 'fatal',
     });

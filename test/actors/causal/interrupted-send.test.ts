@@ -5,7 +5,6 @@ import { Collector, InterruptedSender } from './fixtures/interrupted-sender.ts';
 
 it('publishes a message while its sender runs, but only after the send is in the trace', async () => {
   await using system = await createSystem({
-    defaults: '0.4',
     nodes: 1,
     trace: true,
     logger: SILENT,

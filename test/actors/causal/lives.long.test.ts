@@ -27,7 +27,6 @@ async function deaths(system: System, count: number): Promise<void> {
 describe('the incarnations of a node', () => {
   it('share one entry in a vector clock, which orders their events exactly', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: 2,
       clock: 'vector',
       trace: true,
@@ -73,7 +72,6 @@ describe('the incarnations of a node', () => {
     'never have a clock behind that of an earlier incarnation (%s)',
     async (clock) => {
       await using system = await createSystem({
-        defaults: '0.4',
         nodes: 2,
         clock,
         trace: true,
@@ -98,7 +96,6 @@ describe('the incarnations of a node', () => {
 
   it('are drawn with every known arrow end, although only the last few are kept', { tags: 'full' }, async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: [{ name: 'n1', restarts: 10 }, { name: 'n2' }],
       trace: { limit: 100 },
       logger: SILENT,

@@ -63,7 +63,7 @@ const READINGS: readonly [ClockOption, Clock<never, never>][] = [
 
 describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   it.each(EXACT)('is exactly that of a %s clock', async (clock, compare) => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes, clock, trace: true });
+    await using system = await createSystem({ ...QUIET, nodes, clock, trace: true });
     await gossip(system, places, 5);
     const trace = system.trace();
     const order = new HappenedBefore(trace);
@@ -85,7 +85,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   });
 
   it.each(ONE_WAY)('agrees with that of a clock (%o)', async (clock, compare) => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes, clock, trace: true });
+    await using system = await createSystem({ ...QUIET, nodes, clock, trace: true });
     await gossip(system, places, 4);
     const order = new HappenedBefore(system.trace());
     expect(order.events.length).toBeGreaterThan(50);
@@ -93,14 +93,14 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   });
 
   it.each(READINGS)('is recorded with the readings of a clock (%o)', async (clock, { refusal, init }) => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes, clock, trace: true });
+    await using system = await createSystem({ ...QUIET, nodes, clock, trace: true });
     await gossip(system, places, 2);
     for (const { stamp } of system.trace().events)
       expect(refusal(init('x' as never), stamp, Date.now() as never)).toBeUndefined();
   });
 
   it('is recorded without a clock, too', async () => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes, trace: true });
+    await using system = await createSystem({ ...QUIET, nodes, trace: true });
     await gossip(system, places, 3);
     const trace = system.trace();
     const order = new HappenedBefore(trace);
@@ -119,7 +119,6 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
 
   it('keeps the last events of each node, and reports how many were dropped', async () => {
     await using system = await createSystem({
-      defaults: '0.4',
       ...QUIET,
       nodes,
       clock: 'vector',
@@ -143,7 +142,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   });
 
   it('is available to a handler as its own timestamp and that of its message', async () => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes, clock: 'vector' });
+    await using system = await createSystem({ ...QUIET, nodes, clock: 'vector' });
     const [, actor] = await gossip(system, places, 1);
     const first = (await actor?.ask.times()) as { readonly now: Vector; readonly sent: Vector };
     const second = (await actor?.ask.times()) as { readonly now: Vector; readonly sent: Vector };
@@ -155,7 +154,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
   });
 
   it('is not tracked without the clock and trace options', async () => {
-    await using system = await createSystem({ defaults: '0.4', ...QUIET, nodes });
+    await using system = await createSystem({ ...QUIET, nodes });
     const [, actor] = await gossip(system, places, 1);
     expect(await actor?.ask.times()).toEqual({ now: undefined, sent: undefined });
     expect(system.kernel.causality).toBeUndefined();
@@ -173,9 +172,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
     [{ trace: 'yes' }, 'trace'],
     [{ traces: true }, 'traces'],
   ])('rejects %o and names the option', async (options, name) => {
-    await expect(
-      createSystem({ defaults: '0.4', ...QUIET, nodes, ...(options as CreateOptions) }),
-    ).rejects.toMatchObject({
+    await expect(createSystem({ ...QUIET, nodes, ...(options as CreateOptions) })).rejects.toMatchObject({
       code: 'TROUPE_OPTION_INVALID',
       message: expect.stringContaining(name),
     });
@@ -183,7 +180,7 @@ describe.each(HOSTS)('the order of events, $name', ({ nodes, places }) => {
 });
 
 it('a bounded clock orders two events if the second waits out the uncertainty, even after a day', async () => {
-  await using system = testSystem({ defaults: '0.4', clock: 'bounded' });
+  await using system = testSystem({ clock: 'bounded' });
   const actor = await system.spawn(Gossip);
   const read = async () => (await actor.ask.times()).now as BoundedStamp;
   await system.advance(86_400_000);

@@ -9,7 +9,6 @@ import { SILENT } from '../hosts.ts';
 describe('with a clock and a trace, a full mailbox', () => {
   const start = async () => {
     const system = await createSystem({
-      defaults: '0.4',
       clock: 'lamport',
       trace: true,
       logger: SILENT,

@@ -20,7 +20,7 @@ interface Seen {
 const simulation = defineActorSimulation<Seen>({
   name: 'gossip',
   nodes: [1, 3],
-  options: { defaults: '0.4', clock: 'vector', trace: { limit: 2_000 }, restarts: 100, redeliver: 'begun' },
+  options: { clock: 'vector', trace: { limit: 2_000 }, restarts: 100, redeliver: 'begun' },
   observed: () => ({ system: undefined }),
   run: async (system, world) => {
     world.observed.system = system;

@@ -25,7 +25,6 @@ async function start(host: 'threads' | 'inline', definition: typeof MemoryLedger
     void logged.push(String((fields['err'] as { code?: string } | undefined)?.code));
   const logger = { ...SILENT, error };
   const system: System = await createSystem({
-    defaults: '0.4',
     nodes: host === 'inline' ? 'inline' : 2,
     logger,
     handleSigterm: false,
@@ -45,7 +44,7 @@ async function start(host: 'threads' | 'inline', definition: typeof MemoryLedger
 }
 
 it('a subscriber that restarts with its node stays subscribed, and one that does not is removed', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 2, logger: SILENT, handleSigterm: false });
+  await using system = await createSystem({ nodes: 2, logger: SILENT, handleSigterm: false });
   const stays = await system.spawn(Recorder, undefined, { node: 'n1' });
   const goes = await system.spawn(Recorder, undefined, { node: 'n1', restart: 'temporary' });
   const members = { m1: { node: 'n2' } };

@@ -11,7 +11,7 @@ import { SILENT } from '../hosts.ts';
 import { RelayNode } from './fixtures/relay.ts';
 
 async function pair(options: Pick<SnapshotOptions, 'restore'> = {}) {
-  const system = await createSystem({ defaults: '0.4', nodes: 2, logger: SILENT, handleSigterm: false });
+  const system = await createSystem({ nodes: 2, logger: SILENT, handleSigterm: false });
   const members = { a: { node: 'n1' }, b: { node: 'n2' } };
   const group = await spawnGroup(system, RelayNode, { group: 'pair', members, options });
   const [a, b] = [...group.values()];

@@ -25,7 +25,7 @@ const TIMEOUT = { timeout: 60_000 };
 /** Starts a system and a group, optionally from a snapshot. */
 async function purses(host: 'threads' | 'inline', definition: typeof Purse, restore?: Snapshot) {
   const nodes = host === 'inline' ? 'inline' : IDS.length;
-  const system = await createSystem({ defaults: '0.4', nodes, logger: SILENT, handleSigterm: false });
+  const system = await createSystem({ nodes, logger: SILENT, handleSigterm: false });
   const members = Object.fromEntries(IDS.map((id) => [id, { node: host === 'inline' ? 'main' : id }]));
   const options = { coins: COINS, ...(restore && { restore }) };
   const group = [...(await spawnGroup(system, definition, { group: 'purses', members, options })).values()];

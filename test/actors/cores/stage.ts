@@ -54,7 +54,6 @@ export async function stage(
   more: { readonly ringBytes?: number; readonly subscriber?: typeof Recorder | typeof Tally } = {},
 ): Promise<Group> {
   const system = await createSystem({
-    defaults: '0.4',
     nodes: host === 'inline' ? 'inline' : 3,
     logger: SILENT,
     handleSigterm: false,

@@ -16,7 +16,7 @@ const Slow = entity.defineEntity(import.meta, 'Slow', {
 });
 
 it('reports stuck handlers of actors and entities, but not a waiting stream, and stays ready', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   await entity.start(system, { entities: [Slow], storage: 'memory' });
   (await system.spawn(Worker, undefined, { name: 'napper' })).tell.nap(20_000);
   const stream = (await system.spawn(Worker)).stream.wait(20_000, { idle: 30_000 });
@@ -40,7 +40,7 @@ it('reports stuck handlers of actors and entities, but not a waiting stream, and
 });
 
 it('is live but not ready during a drain, and not live afterwards', async () => {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   (await system.spawn(Worker)).tell.nap(500);
   const before = system.health();
   const drained = system.drain();
@@ -52,14 +52,14 @@ it('is live but not ready during a drain, and not live afterwards', async () => 
 });
 
 it('is not live after the restart limit is exceeded', async () => {
-  await using system = testSystem({ defaults: '0.4', supervision: { intensity: 0 } });
+  await using system = testSystem({ supervision: { intensity: 0 } });
   (await system.spawn(Worker)).tell.fail();
   await system.whenEnded;
   expect(await system.health()).toMatchObject({ isLive: false, parts: [{ reason: expect.stringContaining('limit') }] });
 });
 
 it('answers while a store hangs, and sends it one read', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const inner = await entity.openEntityStore(system, 'memory');
   let reads = 0;
   const methods = (['claim', 'load', 'save', 'due', 'keys', 'close'] as const).map((name) => [
@@ -79,7 +79,7 @@ it('answers while a store hangs, and sends it one read', async () => {
 
 it('follows worker nodes that host a service, block, are removed and stay down', async () => {
   const nodes = [{ name: 'n1', hangTimeout: false, restarts: 0 }, 'n2'] as const;
-  await using system = await createSystem({ defaults: '0.4', nodes, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes, logLevel: 'fatal' });
   const worker = await system.spawn(Worker, undefined, { node: 'n1', restart: 'temporary' });
   await worker.ask.startStore(undefined, PATIENT);
   const [service] = await system.services(PATIENT);
@@ -106,7 +106,7 @@ it('follows worker nodes that host a service, block, are removed and stay down',
 });
 
 it('rejects invalid options', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   for (const options of [
     null,
     { timeout: 0 },

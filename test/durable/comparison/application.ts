@@ -111,7 +111,6 @@ export async function startApplication(process: SimulatedProcess, settings: Sett
   Reflect.deleteProperty(currentProcess()?.host as object, 'broker');
   const name = `${process.name}-${process.incarnation}`;
   const system = await createSystem({
-    defaults: '0.4',
     nodes: threads === 0 ? 'inline' : threads,
     drainTimeout: 5_000,
     ...(store === 'postgres' && { cluster: postgres({ ...DATABASE, name: 'shop', process: name, role }) }),

@@ -86,7 +86,6 @@ function describe({ processes, events, kills }: Deployment): string {
 
 export default defineProcessSimulation<Record<string, Application>, Run>({
   name: 'durable-comparison',
-  defaults: '0.4',
   nodeApis: 'simulate',
   faults: false,
   shownActors: [],

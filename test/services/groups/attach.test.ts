@@ -83,7 +83,7 @@ describe('the default keys of PBFT', () => {
       const simulation = defineActorSimulation({
         name: 'keys',
         nodes: 1,
-        options: { defaults: '0.4' },
+        options: {},
         run: async (system) => void (key = await publicKey(system)),
       });
       expect((await runActors(simulation, new RandomChooser(seed))).violation).toBeUndefined();
@@ -94,7 +94,7 @@ describe('the default keys of PBFT', () => {
   });
 
   it('do not depend on the predictable randomness of any other host', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     vi.spyOn(system.kernel.host, 'choose').mockReturnValue(0);
     expect(await publicKey(system)).not.toBe(await publicKey(system));
   });

@@ -60,7 +60,6 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
     }));
     await members.start(...processes);
     await using system = await createSystem({
-      defaults: '0.4',
       cluster: nats(settings('pbft', 'client')),
       logLevel: 'fatal',
     });
@@ -87,7 +86,6 @@ describe.skipIf(!hasNatsServer())('groups across processes (needs nats-server)',
     }));
     await members.start('a', 'b', 'c');
     await using system = await createSystem({
-      defaults: '0.4',
       cluster: nats(settings('dht', 'client')),
       logLevel: 'fatal',
     });

@@ -17,7 +17,6 @@ function api(): void {
 
 export default defineProcessSimulation({
   name: 'charges',
-  defaults: '0.4',
   observed: (): string[] => [],
   processes: { api },
   async run(world) {

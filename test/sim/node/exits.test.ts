@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { testDirectory } from '../../directories.ts';
 import { passes } from './scenario.fixture.ts';
 
-const CURRENT = { defaults: '0.4' } as const;
+const CURRENT = {} as const;
 
 function replace(path: string): void {
   fs.writeFileSync(`${path}.new`, 'whole');

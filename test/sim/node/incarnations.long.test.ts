@@ -36,7 +36,7 @@ it('gives each incarnation its own process object, and the modules on its disk',
         assert.deepEqual(await world.call('a', ({ seen }) => seen), [1, false, 'new', 'new', 'new', 'MODULE_NOT_FOUND']);
         assert.deepEqual(await world.call('b', ({ seen }) => seen), [1, false, 'real', 'real', 'MODULE_NOT_FOUND', 'real']);
       }
-      export default { name: 'restart', defaults: '0.4', faults: false, processes: { a: main, b: main }, run };`,
+      export default { name: 'restart', faults: false, processes: { a: main, b: main }, run };`,
   });
   const { stdout, stderr } = troupeSim(folder, ['--seeds=2']);
   expect(stdout + stderr).toContain('No violation');

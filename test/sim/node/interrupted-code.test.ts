@@ -13,7 +13,6 @@ async function abandoned(save: (problems: string[], hidden: string[]) => unknown
     const { violation, evidence } = await runProcesses<{ a: () => unknown }, { problems: string[]; failed: number }>(
       {
         name: 'interrupted',
-        defaults: '0.4',
         safetyTicks: 300,
         faults: { broker: NO_BROKER_FAULTS, processes: { lengthMax: 20 } },
         observed: () => ({ problems: [], failed: 0 }),

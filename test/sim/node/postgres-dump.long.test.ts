@@ -21,7 +21,7 @@ it('accepts the output of pg_dump, and reports which races it cannot find', asyn
       expect((await client.query('TABLE notes')).rows).toEqual([{ note: '\n\\restrict text\n' }]);
       await client.end();
     },
-    { defaults: '0.4' },
+    {},
   );
   expect(Object.keys(evidence?.caveats ?? {})).toEqual([expect.stringMatching(/within one statement.*\.$/)]);
 }, 180_000);

@@ -100,7 +100,7 @@ describe('time', () => {
 
   it("ends an actor's timers when one of them crashes the worker thread", async () => {
     const a = async (): Promise<void> => {
-      const ticker = await (await createSystem({ defaults: '0.4', nodes: ['w'] })).spawn(Ticker, undefined, {
+      const ticker = await (await createSystem({ nodes: ['w'] })).spawn(Ticker, undefined, {
         node: 'w',
       });
       await Promise.all([ticker.ask.start(), ticker.ask.throwLater()]);
@@ -111,7 +111,7 @@ describe('time', () => {
 
   it('keeps a process alive for a referenced timer only', async () => {
     const a = async (): Promise<void> => {
-      await using _system = await createSystem({ defaults: '0.4' });
+      await using _system = await createSystem();
       setTimeout(() => {}, 3_000);
       setInterval(() => {}, 10).unref();
     };

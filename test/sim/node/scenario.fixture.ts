@@ -14,10 +14,7 @@ export function attempt<P>(
     await Promise.all(world.processes.map(world.whenUp));
     await scenario(world);
   };
-  return runProcesses<P, undefined>(
-    { name: 'node', defaults: '0.4', processes, faults: false, run, ...more },
-    new RandomChooser(seed),
-  );
+  return runProcesses<P, undefined>({ name: 'node', processes, faults: false, run, ...more }, new RandomChooser(seed));
 }
 
 /** Like `attempt`, but expects the run to pass. */

@@ -20,7 +20,7 @@ import { testDirectory } from '../../directories.ts';
 import { Worker } from './definitions.fixture.ts';
 
 async function main() {
-  const system = await createSystem({ defaults: '0.4', nodes: ['left', 'right'] });
+  const system = await createSystem({ nodes: ['left', 'right'] });
   return { system, worker: await system.spawn(Worker, undefined, { node: 'right' }) };
 }
 
@@ -31,7 +31,7 @@ function scripted<T>(
   more: Partial<ProcessSimulation<{ a: T }>> = {},
 ): Promise<ProcessRunOutcome> {
   return runProcesses<{ a: T }, undefined>(
-    { name: 'scripted', defaults: '0.4', processes: { a }, faults: false, run, ...more },
+    { name: 'scripted', processes: { a }, faults: false, run, ...more },
     defaultChooser,
   );
 }
@@ -57,7 +57,7 @@ describe('createSystem in a simulated process', () => {
   });
 
   it('follows the restart limit of each node', async () => {
-    const start = () => createSystem({ defaults: '0.4', nodes: [{ name: 'once', restarts: 0 }, 'again'] });
+    const start = () => createSystem({ nodes: [{ name: 'once', restarts: 0 }, 'again'] });
     const running = scripted(start, async (world) => {
       await world.whenUp('a');
       await world.call('a', (system) => Promise.all([system.kill('once'), system.kill('again')]));
@@ -84,13 +84,12 @@ describe('createSystem in a simulated process', () => {
     const definitions = new URL('./definitions.fixture.ts', import.meta.url);
     async function joinCluster({ name }: { readonly name: string }): Promise<System> {
       const cluster = nats({ servers: '127.0.0.1:4222', name: 'test', process: name });
-      const system = await createSystem({ defaults: '0.4', nodes: 1, cluster, definitions });
+      const system = await createSystem({ nodes: 1, cluster, definitions });
       if (name === 'b') await system.spawn(Worker, undefined, { offer: true });
       return system;
     }
     const simulation = defineProcessSimulation({
       name: 'cluster',
-      defaults: '0.4',
       processes: { a: joinCluster, b: joinCluster },
       faults: false,
       async run(world) {
@@ -123,7 +122,7 @@ describe('createSystem in a simulated process', () => {
 
   it('creates a real system again after the run', async () => {
     await scripted(main, (world) => world.whenUp('a'));
-    await using system = await createSystem({ defaults: '0.4' });
+    await using system = await createSystem();
     expect(await (await system.spawn(Worker)).ask.now()).toBeCloseTo(Date.now(), -5);
   });
 });
@@ -212,7 +211,7 @@ describe('requested faults', () => {
       [true, 1],
       [false, 'TROUPE_SIM_OUTCOME_UNKNOWN'],
     ] as const) {
-      const start = async () => await (await createSystem({ defaults: '0.4', nodes: 1, handleSigterm })).spawn(Worker);
+      const start = async () => await (await createSystem({ nodes: 1, handleSigterm })).spawn(Worker);
       const running = scripted(start, async (world) => {
         await world.whenUp('a');
         const call = codeOf(world.call('a', (worker) => worker.ask.work(500)));
@@ -262,7 +261,6 @@ describe('requested faults', () => {
     const kept = new Set<string>();
     const simulation = defineProcessSimulation({
       name: 'disks',
-      defaults: '0.4',
       processes: { a: () => {}, b: () => {} },
       faults: false,
       async run(world) {
@@ -290,8 +288,7 @@ describe('an exit', () => {
   });
 
   it('follows a system that exceeds its restart limit', async () => {
-    const start = async () =>
-      await (await createSystem({ defaults: '0.4', supervision: { intensity: 0 } })).spawn(Worker);
+    const start = async () => await (await createSystem({ supervision: { intensity: 0 } })).spawn(Worker);
     const { violation, exits } = await scripted(start, async (world) => {
       await world.whenUp('a');
       await world.call('a', (worker) => worker.tell.fail());
@@ -303,7 +300,7 @@ describe('an exit', () => {
 
   it('waits for the last of two systems, and is final if no system failed', async () => {
     const running = scripted(
-      () => Promise.all([createSystem({ defaults: '0.4' }), createSystem({ defaults: '0.4', nodes: 1 })]),
+      () => Promise.all([createSystem(), createSystem({ nodes: 1 })]),
       async (world) => {
         await world.whenUp('a');
         await world.call('a', ([first]) => first.drain());
@@ -345,7 +342,7 @@ describe('an exit', () => {
 describe('a run fails if', () => {
   it('a process never comes up, and reports its last error', async () => {
     const { violation } = await scripted(
-      () => createSystem({ defaults: '0.4', nodes: 0 }),
+      () => createSystem({ nodes: 0 }),
       async () => {},
     );
     expect(violation).toMatchObject({
@@ -466,7 +463,6 @@ it('counts no fault of the broker when a process without a connection pauses', a
 describe('random faults', () => {
   const simulation = defineProcessSimulation({
     name: 'faults',
-    defaults: '0.4',
     processes: { a: main, b: main, c: main },
     upgrades: { a: () => main() },
     faults: { processes: { gapMax: 500 }, clocks: { jumpMax: 1_000 as never } },

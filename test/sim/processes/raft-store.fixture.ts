@@ -9,7 +9,7 @@ import { Store } from './definitions.fixture.ts';
 
 export async function main({ name }: { readonly name: string }): Promise<KeyValueStore> {
   const cluster = nats({ servers: '127.0.0.1:4222', name: 'shop', process: name });
-  const system = await createSystem({ defaults: '0.4', nodes: 1, cluster });
+  const system = await createSystem({ nodes: 1, cluster });
   const storage = { directory: './data', create: true };
   return new KeyValueStore(await start(system, { machine: Store, processes: ['a', 'b', 'c'], node: 'n1', storage }));
 }
@@ -39,7 +39,6 @@ async function operate(world: World, client: string, call: Call & { readonly key
 
 export default defineProcessSimulation({
   name: 'raft-store',
-  defaults: '0.4',
   observed: () => new HistoryRecorder<Call>(),
   processes: { a: main, b: main, c: main },
   safetyTicks: 8_000,

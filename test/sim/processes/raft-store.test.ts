@@ -51,10 +51,9 @@ describe('a Raft store on the disks of three processes', { timeout: 60_000 }, ()
   it('reports a member that was down during attach as unavailable', async () => {
     let kind: unknown;
     const client = ({ name }: { readonly name: string }) =>
-      createSystem({ defaults: '0.4', cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process: name }) });
+      createSystem({ cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process: name }) });
     const attaching = defineProcessSimulation({
       name: 'attaching',
-      defaults: '0.4',
       processes: { a: main, b: main, c: main, client },
       faults: false,
       async run(world) {

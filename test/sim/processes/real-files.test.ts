@@ -22,7 +22,6 @@ async function violationOf(request: () => unknown): Promise<string | undefined> 
   const { violation } = await runProcesses<{ a: object }, undefined>(
     {
       name: 'real-files',
-      defaults: '0.4',
       processes: { a: () => ({}) },
       faults: false,
       async run(world) {
@@ -92,7 +91,7 @@ it('keeps backups and key files on the simulated disk', async () => {
     await pbft.writeKeys(other, keys);
     expect((await pbft.readKeys(other)).replicas).toEqual(keys.replicas);
 
-    const system = await createSystem({ defaults: '0.4', nodes });
+    const system = await createSystem({ nodes });
     const restore = join(other, 'backup');
     const first = await Prober.start(system, { nodes, storage: { directory: join(other, 'first') } });
     await first.request({ kind: 'put', key: 'colour', value: 'blue' });

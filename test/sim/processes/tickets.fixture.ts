@@ -5,7 +5,7 @@ import { defineProcessSimulation } from 'troupe/sim';
 import { Store, Worker } from './definitions.fixture.ts';
 
 const mainWith = (waitsForWrite: boolean) => async () => {
-  const system = await createSystem({ defaults: '0.4' });
+  const system = await createSystem();
   const storage = { directory: './data', create: true };
   const store = new KeyValueStore(await start(system, { machine: Store, nodes: ['main'], storage }));
   const printer = await system.spawn(Worker);
@@ -21,7 +21,6 @@ const mainWith = (waitsForWrite: boolean) => async () => {
 
 const tickets = defineProcessSimulation({
   name: 'tickets',
-  defaults: '0.4',
   observed: () => [] as number[],
   processes: { a: mainWith(true) },
   safetyTicks: 3_000,

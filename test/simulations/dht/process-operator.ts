@@ -33,7 +33,7 @@ export class ProcessOperator extends Operator {
 
   async start({ name }: SimulatedProcess<Run>): Promise<Host> {
     const cluster = nats({ servers: 'broker:4222', name: 'model', process: name });
-    return { system: await createSystem({ defaults: '0.4', nodes: 'inline', cluster }) } as Host;
+    return { system: await createSystem({ nodes: 'inline', cluster }) } as Host;
   }
 
   override expectsLog(text: string): boolean {

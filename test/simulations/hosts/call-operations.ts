@@ -182,7 +182,7 @@ async function useVolatile(host: LoneHost): Promise<void> {
 async function drainBurst({ run, reports }: LoneHost): Promise<void> {
   const storage = { directory: `data${run.nextId()}` };
   const open = async (nodes: 1 | 'inline') => {
-    const system = await createSystem({ defaults: '0.4', nodes });
+    const system = await createSystem({ nodes });
     await start(system, { entities: [RELEASES[2].Blue], storage });
     return [system, (id: number) => refOf(system, { type: 'Blue', key: `k${id}` })] as const;
   };

@@ -138,7 +138,6 @@ export class Fleet {
     const { name, role, version, release, types, configured, activeMax } = this.members.get(process.name) as Member;
     const cluster = { name: 'shop', process: name, role, version, peerTimeout: PEER_TIMEOUT, evictAfter: EVICT_AFTER };
     const system = await createSystem({
-      defaults: '0.4',
       nodes: configured.length === 0 ? 'inline' : configured.map((worker) => ({ name: worker, ...WORKERS[worker] })),
       ...(this.isCluster && { cluster: nats({ ...cluster, servers: 'broker:4222' }) }),
     });

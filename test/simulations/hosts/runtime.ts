@@ -34,7 +34,7 @@ class RuntimeModel implements Model<LoneHost> {
   }
 
   async start(process: SimulatedProcess<Run>): Promise<LoneHost> {
-    const system = await createSystem({ defaults: '0.4', nodes: this.#run.pick('workers', ['inline', 1, 2]) });
+    const system = await createSystem({ nodes: this.#run.pick('workers', ['inline', 1, 2]) });
     const host = new LoneHost(process, system, this.reports);
     await host.open();
     return host;

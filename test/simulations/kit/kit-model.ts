@@ -33,7 +33,7 @@ export function kitSimulation(
       steps: deck.length,
       processes: ['a'],
       expectsLog: () => false,
-      start: async () => ({ system: await createSystem({ defaults: '0.4', nodes: 'inline' }) }),
+      start: async () => ({ system: await createSystem({ nodes: 'inline' }) }),
       step: () => step(run),
       finish: async () => {},
     }),

@@ -77,7 +77,7 @@ export abstract class RecoveryModel implements Model<Host> {
 
   async start({ name, now }: SimulatedProcess<Run>): Promise<Host> {
     const cluster = this.#isCluster && { cluster: nats({ ...CLUSTER, process: name }) };
-    const system = await createSystem({ defaults: '0.4', nodes: 'inline', ...cluster });
+    const system = await createSystem({ nodes: 'inline', ...cluster });
     useInstantTurns(system);
     const { workflows } = await start(system, {
       workflows: [Work, ...this.otherWorkflows()],

@@ -6,7 +6,7 @@ import { takeLogs } from '../episodes.ts';
 import { HandleOwner, SETTLE, spawnOwner } from './handles.ts';
 
 export async function hostEpisode(run: Run): Promise<void> {
-  const system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1' }] });
+  const system = await createSystem({ nodes: [{ name: 'n1' }] });
   const actor = run.deal('owned by an actor', [false, true]) ? await spawnOwner(system) : undefined;
   const [host, seen, active] = [clientHost(actor?.ctx ?? system), [] as string[], new Map<number, string>()];
   const subscriptions: Record<string, (notify: (value?: unknown) => Promise<void>) => Cancel> = {

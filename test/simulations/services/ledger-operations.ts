@@ -207,7 +207,7 @@ async function outdate(group: LedgerGroup, member: string): Promise<void> {
 
 /** In a restored system, members in memory continue from the snapshot, and members on disk load their newer stores. */
 export async function restoredSystemEpisode(run: Run): Promise<void> {
-  const system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  const system = await createSystem({ nodes: 'inline' });
   const groups = run.several(3, () => [new LedgerGroup(run, system), run.deal('storage', ['memory', {}])] as const);
   for (const [group, storage] of groups) await group.start(storage).then(() => group.write());
   const startRaft = (owner: System) => raft.start(owner, { machine: RaftMap, nodes: { a: 'main' }, storage: 'memory' });
@@ -216,7 +216,7 @@ export async function restoredSystemEpisode(run: Run): Promise<void> {
   const restore = await system.snapshot({ whenIdle: true });
   for (const [group, storage] of groups) if (storage !== 'memory') await group.write();
   await system[Symbol.asyncDispose]();
-  await using restored = await createSystem({ defaults: '0.4', nodes: 'inline', restore });
+  await using restored = await createSystem({ nodes: 'inline', restore });
   const former: unknown = await restored.whereis('listener');
   const listener = await clientHost(restored).spawn(HandleOwner, null, { name: 'listener' });
   run.expect('whether an actor that is not a member is replaced', former !== undefined && listener !== former, true);

@@ -57,7 +57,7 @@ export class StoreModel implements Model {
 
   async start(): Promise<Application> {
     redrawThresholds(this.#run, /^entity/);
-    return { system: (this.#system = await createSystem({ defaults: '0.4', nodes: 'inline' })) };
+    return { system: (this.#system = await createSystem({ nodes: 'inline' })) };
   }
 
   async step(): Promise<void> {

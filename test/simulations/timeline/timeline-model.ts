@@ -33,7 +33,7 @@ export class TimelineModel implements Model {
   async start(process: SimulatedProcess<Run>): Promise<Application> {
     this.#process = process;
     this.#timelines = this.#themes.map((theme) => new Timeline(process, theme));
-    return { system: await createSystem({ defaults: '0.4', nodes: 'inline' }) };
+    return { system: await createSystem({ nodes: 'inline' }) };
   }
 
   async step(): Promise<void> {
@@ -54,7 +54,7 @@ export class TimelineModel implements Model {
   async #deploy(deployment: Deployment): Promise<void> {
     const [run, { now, sleep }] = [this.#run, this.#process];
     const { acceptsAnyType } = deployment;
-    await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+    await using system = await createSystem({ nodes: 'inline' });
     useInstantTurns(system);
     // As on real threads, replays then take their fast path.
     if (run.oneIn(2, 'drains'))

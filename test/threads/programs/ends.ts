@@ -14,7 +14,7 @@ import { Victim } from '../fixtures/victims.ts';
 const say = (what: unknown): void => console.log(JSON.stringify(what));
 
 async function busy(nodes = 2): Promise<System> {
-  const system = await createSystem({ defaults: '0.4', nodes });
+  const system = await createSystem({ nodes });
   const victim = await system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent', shutdown: 100 });
   await victim.ask.get();
   victim.tell.add(1);
@@ -25,7 +25,7 @@ async function busy(nodes = 2): Promise<System> {
 /** Returns a system whose node has failed to start and is waiting to retry. */
 async function inBackoff(): Promise<System> {
   const backoff = { min: 60_000, max: 60_000 };
-  const system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1', restarts: 100, backoff }] });
+  const system = await createSystem({ nodes: [{ name: 'n1', restarts: 100, backoff }] });
   const isWaiting = new Promise<void>((resolve) =>
     system.onEvent((event) => {
       if (event.type === 'node-down' && event.delay > 0) resolve();
@@ -68,7 +68,6 @@ function leaveIfAlone(): void {
 const ways: Readonly<Record<string, () => Promise<void>>> = {
   async outOfMemory() {
     await using system = await createSystem({
-      defaults: '0.4',
       nodes: [{ name: 'n1', resourceLimits: { maxOldGenerationSizeMb: 64 } }],
     });
     const victim = await system.spawn(Victim, undefined, { node: 'n1', restart: 'permanent' });
@@ -98,7 +97,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
   /** Uses more nodes than can start concurrently. */
   async disposedInRestarts() {
     const nodes = 4 * availableParallelism() + 2;
-    const system = await createSystem({ defaults: '0.4', nodes });
+    const system = await createSystem({ nodes });
     await Promise.all(Array.from({ length: nodes }, (_, index) => system.kill(`n${index + 1}`)));
     await setImmediate();
     await system[Symbol.asyncDispose]();
@@ -106,7 +105,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
   },
   /** Logs errors after the test has closed stderr. */
   async unheard() {
-    await using system = await createSystem({ defaults: '0.4', nodes: process.argv[3] === 'inline' ? 'inline' : 1 });
+    await using system = await createSystem({ nodes: process.argv[3] === 'inline' ? 'inline' : 1 });
     const victim = await system.spawn(Victim);
     for (let i = 0; i < 3; i++) {
       await victim.ask.fail().catch(() => {});
@@ -142,7 +141,7 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     say('drained');
   },
   async goneForGood() {
-    const system = await createSystem({ defaults: '0.4', nodes: [{ name: 'n1', restarts: 0 }] });
+    const system = await createSystem({ nodes: [{ name: 'n1', restarts: 0 }] });
     system.unref();
     await system.kill('n1');
     say('gone');
@@ -152,23 +151,23 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     say('running');
   },
   async failsToStart() {
-    await createSystem({ defaults: '0.4', nodes: 2 }).catch((error) => say([error.code, error.message]));
+    await createSystem({ nodes: 2 }).catch((error) => say([error.code, error.message]));
     say(await resources());
   },
   async failsToCompute() {
-    const system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+    const system = await createSystem({ logLevel: 'fatal' });
     for (let i = 0; i < 3; i++)
       await system.compute(hash, 'a').catch((error) => say([error.code, error.cause.message]));
     await system[Symbol.asyncDispose]();
     say('disposed');
   },
   async printsInTask() {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     await system.compute(print, 3);
     process.exit();
   },
   async sigterm() {
-    const system = await createSystem({ defaults: '0.4', nodes: 1 });
+    const system = await createSystem({ nodes: 1 });
     const file = process.argv[3] as string;
     const journal = await system.spawn(Journal, file, { node: 'n1' });
     journal.tell.sleep(300);
@@ -182,14 +181,14 @@ const ways: Readonly<Record<string, () => Promise<void>>> = {
     if (process.argv[3] === 'spared') process.kill = () => true;
     if (process.argv[3] === 'listening') process.once('SIGTERM', () => setTimeout(() => server.close(), 1_500));
     if (process.argv[3] === 'leaving') process.on('SIGTERM', leaveIfAlone);
-    const system = await createSystem({ defaults: '0.4', nodes: 1 });
+    const system = await createSystem({ nodes: 1 });
     const server = createServer().listen(0, () => say('ready'));
     await system.whenEnded;
     say('ended');
     if (process.argv[3] === 'leaving') server.close();
   },
   async inline() {
-    const system = await createSystem({ defaults: '0.4' });
+    const system = await createSystem();
     const victim = await system.spawn(Victim);
     await victim.ask.get();
     await system[Symbol.asyncDispose]();

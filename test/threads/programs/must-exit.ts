@@ -18,7 +18,6 @@ const Flaky = defineActor(import.meta, 'Flaky', {
 
 const scenario = process.argv[2];
 const system = await createSystem({
-  defaults: '0.4',
   logLevel: 'fatal',
   supervision: { intensity: 0 },
   ...(scenario === 'blocked' ? { drainTimeout: 10 } : {}),

@@ -24,7 +24,7 @@ function describe(value: unknown): string {
   return `${(value as object).constructor.name} ${bytes.length} ${bytes.toString('hex', 0, 8)}`;
 }
 
-const options = { defaults: '0.4', nodes: 1, logLevel: 'fatal', askTimeout: 60_000 } as const;
+const options = { nodes: 1, logLevel: 'fatal', askTimeout: 60_000 } as const;
 const lists: string[][] = [];
 const original = await createSystem(options);
 for (const node of NODES) {

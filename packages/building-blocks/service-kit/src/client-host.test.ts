@@ -34,7 +34,7 @@ const answers: string[] = [];
 
 describe('clientHost', () => {
   it("runs timers on the system's clock, and cancels them", async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const host = clientHost(system);
     const start = host.now();
     const fired: number[] = [];
@@ -48,7 +48,7 @@ describe('clientHost', () => {
 
   it('draws the same numbers from the same seed', async () => {
     const draw = async (seed: number): Promise<number> => {
-      await using system = testSystem({ defaults: '0.4', seed });
+      await using system = testSystem({ seed });
       return clientHost(system).random();
     };
     expect(await draw(1)).toBe(await draw(1));
@@ -56,7 +56,7 @@ describe('clientHost', () => {
   });
 
   it('ends with the incarnation of its actor', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const owner = await system.spawn(Owner, undefined, { name: 'owner' });
     await owner.ask.open();
     const host = hosts.at(-1) as ClientHost;
@@ -74,7 +74,7 @@ describe('clientHost', () => {
   });
 
   it('keeps a detached ask alive after the deadline of the message being handled', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const owner = await system.spawn(Owner);
     const asked = expect(owner.ask.askDetached(undefined, { timeout: 10 })).rejects.toMatchObject({
       code: 'TROUPE_ASK_TIMEOUT',

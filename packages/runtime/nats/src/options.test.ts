@@ -44,14 +44,11 @@ describe('createSystem', () => {
     ['a list with something else', { definitions: [one, 'two'] }],
     ['two definitions with one name', { definitions: { one, two } }],
   ])('rejects %s', async (_, options) => {
-    await expect(createSystem({ defaults: '0.4', cluster: nats(VALID), ...(options as object) })).rejects.toMatchObject(
-      INVALID,
-    );
+    await expect(createSystem({ cluster: nats(VALID), ...(options as object) })).rejects.toMatchObject(INVALID);
   });
 
   it('rejects definitions that cannot be imported', async () => {
     const options = {
-      defaults: '0.4' as const,
       cluster: nats(VALID),
       definitions: new URL('file:///missing/actors.js'),
     };

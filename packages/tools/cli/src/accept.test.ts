@@ -13,7 +13,7 @@ const nodes = { a: 'main', b: 'main', c: 'main' };
 const LONG = { timeout: 60_000 };
 
 test('accepts copies from different moments, but no store that is in use', async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  await using system = await createSystem({ logLevel: 'fatal' });
   const [live, copy] = [testDirectory(), testDirectory()];
   const open = (directory: string) => start(system, { machine: Store, nodes, storage: { directory, create: true } });
   for (const member of Object.keys(nodes)) {

@@ -8,7 +8,7 @@ for (const workload of ['raft', 'pbft', 'dht', 'snapshot', 'entities'])
   test(`measures and checks ${workload}`, { tags: 'full' }, async () => {
     const { code, stdout, stderr } = await troupe(['bench', workload, '--seconds', '0.2', '--json']);
     const report = JSON.parse(stdout);
-    expect(report).toMatchObject({ version: 1, ok: true, workload, defaults: '0.4' });
+    expect(report).toMatchObject({ version: 1, ok: true, workload });
     expect(report.operationsPerSecond).toBeGreaterThan(0);
     expect(report.latencyP99Microseconds).toBeGreaterThanOrEqual(report.latencyP50Microseconds);
     expect({ code, stderr }).toEqual({ code: 0, stderr: '' });

@@ -17,7 +17,7 @@ const SLOW = { timeout: 60_000 };
 const linesOf = (stdout: string) => stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line)]));
 
 beforeAll(async () => {
-  await using system = await createSystem({ defaults: '0.4', logLevel: 'fatal', askTimeout: 20_000 });
+  await using system = await createSystem({ logLevel: 'fatal', askTimeout: 20_000 });
   const definitions = { entities: [Account], queues: [Mails, News], workflows: [Order] };
   await using app = await start(system, { ...definitions, storage: { directory } });
   for (const key of ['acme/ann', 'acme/bob', 'other']) await system.entity(Account, key).ask.add('vip');

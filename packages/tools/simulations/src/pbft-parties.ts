@@ -77,7 +77,7 @@ type World = ProcessWorld<Record<string, App>, PartiesObserved>;
 
 const main: ProcessMain<App, PartiesObserved> = async ({ name, observed, sleep }) => {
   const { faulty, behaviour, isOnWorker, authentication, events } = observed;
-  const system = await createSystem({ defaults: '0.4', nodes: isOnWorker ? 1 : 'inline', logLevel: 'fatal' });
+  const system = await createSystem({ nodes: isOnWorker ? 1 : 'inline', logLevel: 'fatal' });
   const key = KEYS.privateKeys.find((each) => each.name === name) as pbft.NamedKeys;
   const options = { machine: PartyList, name: `${faulty || '_'}.${behaviour}`, roster: ROSTER, key, authentication };
   const isSlow = observed.slow.includes(name);

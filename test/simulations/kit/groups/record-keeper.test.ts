@@ -6,7 +6,7 @@ import { RecordKeeper } from '../../../../packages/building-blocks/service-kit/s
 import { CODES } from '../site.ts';
 
 it('a group through which many members have passed remembers only the latest decisions', async () => {
-  await using system = await createSystem({ defaults: '0.4', nodes: 'inline' });
+  await using system = await createSystem({ nodes: 'inline' });
   const keeper = new RecordKeeper(clientHost(system), {
     protocol: 'test',
     group: 'g',

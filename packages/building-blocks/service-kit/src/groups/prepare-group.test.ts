@@ -13,7 +13,7 @@ import { type GroupPlan, prepareGroup } from './prepare-group.ts';
 import { askPresences, type PresenceRef } from './presence.ts';
 
 it('gives up on a new group whose other processes never start, and names them', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   // A system without a cluster behaves like a process that sees no other.
   const host = Object.assign(clientHost(system), { process: 'a', processOf: () => 'a' });
   const placement = placementOf(host, { processes: ['a', 'b', 'c'] });
@@ -56,7 +56,7 @@ async function interruptCreation(host: ClientHost, first: Partial<GroupPlan>, wi
 }
 
 it('keeps the stores of an interrupted creation once a shorter list of members has run on them', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const host = clientHost(system);
   const prepare = await interruptCreation(host, {});
   {
@@ -72,7 +72,7 @@ it.each<[string, string, Partial<GroupPlan>, string]>([
   ['keeps them if the first member has run too', 'abc', { record: {} }, 'kept'],
   ['repeats a creation that writes its own data', 'ab', {}, 'killed while creating'],
 ])('%s', async (_name, withData, plan, expected) => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const prepare = await interruptCreation(clientHost(system), plan, withData);
   expect(await prepare('abc', plan).then(() => 'kept', String)).toContain(expected);
 });
@@ -81,7 +81,7 @@ it.each<[string, string, Partial<GroupPlan>]>([
   ['a restore', 'old@one@1', { restore: { file: 'backup', id: 'one' } }],
   ['another group', 'old', { group: 'h', record: {} }],
 ])('keeps the stores that were created beside the marker of %s', async (_name, origin, plan) => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [host, storage] = [clientHost(system), { directory: testDirectory(), create: true }];
   const prepare = await interruptCreation(host, { storage }, 'abc');
   const locate = (self: string) => locationOf(storage.directory, 'g', nodeId(self));
@@ -91,7 +91,7 @@ it.each<[string, string, Partial<GroupPlan>]>([
 });
 
 it('makes the removal of a marker durable although a store is missing', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [host, directory] = [clientHost(system), testDirectory()];
   const prepare = await interruptCreation(host, { storage: { directory, create: true } });
   await host.disk.remove(`${directory}/a.creating`);
@@ -101,7 +101,7 @@ it('makes the removal of a marker durable although a store is missing', async ()
 });
 
 it('repeats a restore that release 0.2 began, and keeps every store with data', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const host = clientHost(system);
   const plan = { storage: { directory: testDirectory() }, restore: { file: 'backup', id: 'one' } };
   const prepare = await interruptCreation(host, plan, 'ab');
@@ -117,7 +117,7 @@ it.each<[string, StoreBatch, string[]]>([
   ['a compacted log', { compact: 2 }, ['b']],
   ['a snapshot', { chunks: [{ blob: 'snapshot', index: 0, bytes: Uint8Array.of(2) }] }, ['b']],
 ])('repeats a restore without deleting changes if a store has %s', async (_name, batch, expected) => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const host = clientHost(system);
   const storage = { directory: testDirectory() };
   const restore = { file: 'backup', id: 'one', counters: new RestoredCounters({ createdAt: host.wall() }) };
@@ -135,13 +135,13 @@ it.each<[string, StoreBatch, string[]]>([
 });
 
 it('rejects an unfinished restore when the list lacks the member that holds its marker', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const prepare = await interruptCreation(clientHost(system), { restore: { file: 'backup', id: 'one' } });
   await expect(prepare('bc')).rejects.toMatchObject({ code: 'TROUPE_RESTORE_MISMATCH' });
 });
 
 it('founds a group although a former group of that name has reported to it', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const host = Object.assign(clientHost(system), { process: 'a', processOf: () => 'a' });
   const former = { self: nodeId('b'), origin: 'former', progress: [], intents: [], running: { base: 0, runs: [] } };
   const name = { protocol: 'raft', group: 'g' };

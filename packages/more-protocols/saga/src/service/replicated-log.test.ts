@@ -22,7 +22,7 @@ export const Overtaken = defineSaga(
 );
 
 it('a fenced orchestrator advances no saga, and stores its result when it takes over again', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const starting = start(system, { saga: Overtaken, nodes: ['main'], storage: 'memory' });
   await system.advance(5_000);
   const outcome = (await starting).run();

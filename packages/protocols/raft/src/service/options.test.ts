@@ -16,7 +16,7 @@ const invalid = { code: 'TROUPE_OPTION_INVALID' };
 
 let system: System;
 beforeEach(async () => {
-  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  system = await createSystem({ logLevel: 'fatal' });
 });
 afterEach(async () => {
   await system[Symbol.asyncDispose]();

@@ -10,7 +10,7 @@ import type { KeyValueHandle } from './key-value-store.ts';
 let system: System;
 let handle: KeyValueHandle;
 beforeEach(async () => {
-  system = await createSystem({ defaults: '0.4', logLevel: 'fatal' });
+  system = await createSystem({ logLevel: 'fatal' });
   handle = await startLed(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
 });
 afterEach(async () => {

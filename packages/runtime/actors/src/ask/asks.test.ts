@@ -34,7 +34,7 @@ const Asker = defineActor(import.meta, 'Asker', {
 });
 
 it('a nested ask inherits the remaining time of its parent, and leaves no timer once it is answered', async () => {
-  await using system = testSystem({ defaults: '0.4', askTimeout: 500 });
+  await using system = testSystem({ askTimeout: 500 });
   const asker = await system.spawn(Asker, await system.spawn(Noter));
   // The first ask starts the long-lived timers of its deadline list and of deadlock detection.
   await asker.ask.ask(undefined, { timeout: 100 });
@@ -45,7 +45,7 @@ it('a nested ask inherits the remaining time of its parent, and leaves no timer 
 });
 
 it("an ask from an abort listener does not inherit the deadline of the handler's ask", async () => {
-  await using system = testSystem({ defaults: '0.4', askTimeout: 500 });
+  await using system = testSystem({ askTimeout: 500 });
   const asker = await system.spawn(Asker, await system.spawn(Noter));
   asker.ask.listen(undefined, { timeout: 100 }).catch(() => {});
   await system.advance(10);
@@ -68,7 +68,7 @@ const Waiter = defineActor(import.meta, 'Waiter', {
 const failures: unknown[] = [];
 
 it.each([1, 300])('%i nested asks time out at a distant inherited deadline', async (count) => {
-  await using system = testSystem({ defaults: '0.4', askTimeout: 60_000 });
+  await using system = testSystem({ askTimeout: 60_000 });
   const [waiter, target] = [await system.spawn(Waiter), await system.spawn(Waiter, undefined, { shutdown: 'kill' })];
   await waiter.ask.leave({ target, count }, { timeout: 2_000 });
   await system.advance(3_000);

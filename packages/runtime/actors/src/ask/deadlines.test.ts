@@ -21,7 +21,7 @@ const PatientActor = defineActor(import.meta, 'Patient', {
 });
 
 it('asks with the same timeout share one timer, even if one is made while another expires', async () => {
-  await using system = testSystem({ defaults: '0.4', askTimeout: 100 });
+  await using system = testSystem({ askTimeout: 100 });
   const [first, ...others] = [
     await system.spawn(PatientActor),
     await system.spawn(PatientActor),
@@ -48,7 +48,7 @@ it.each(Array.from({ length: 16 }, (_, set) => set))(
   'of four asks with the same timeout, the unanswered ones expire on time, whichever are answered and in either order (set %i)',
   async (set) => {
     for (const answerAt of [(index: number) => 10 + 10 * index, (index: number) => 50 - 10 * index]) {
-      await using system = testSystem({ defaults: '0.4', askTimeout: 100 });
+      await using system = testSystem({ askTimeout: 100 });
       const isAnswered = (index: number): boolean => (set & (1 << index)) !== 0;
       const began = system.kernel.timers.now();
       const dueAt: (number | undefined)[] = [];

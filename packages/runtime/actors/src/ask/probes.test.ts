@@ -30,7 +30,7 @@ it.each([
   { kind: 'a deep chain', steps: 30 * ASKS },
   { kind: 'asks of one actor to another', steps: ASKS },
 ])('deadlock detection takes a bounded number of steps for $kind', async ({ kind, steps }) => {
-  await using system = testSystem({ defaults: '0.4', askTimeout: 10_000 });
+  await using system = testSystem({ askTimeout: 10_000 });
   const chased = vi.spyOn(system.kernel.probes as unknown as { chase(): void }, 'chase');
   const first: Ref<Asker> = await system.spawn(AskerActor);
   const others = await Promise.all(Array.from({ length: ASKS }, () => system.spawn(AskerActor)));

@@ -17,7 +17,7 @@ const Doubler = defineActor(import.meta, 'Doubler', {
 
 describe('tasks on a host without a pool', () => {
   it('run on the thread of the node, under virtual time', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const doubler = await system.spawn(Doubler);
     const answer = doubler.ask.double(21);
     await system.settle();
@@ -25,14 +25,14 @@ describe('tasks on a host without a pool', () => {
   });
 
   it('can return large byte arrays without each byte being inspected', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const answer = system.compute(zeros, 30_000_000);
     await system.settle();
     expect((await answer).length).toBe(30_000_000);
   });
 
   it('reject a value that is not a task, and an input that cannot be sent', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     await expect(system.compute({ key: 'x' } as never)).rejects.toMatchObject({ code: 'TROUPE_DEFINITION_INVALID' });
     await expect(system.compute(double, (() => 1) as never)).rejects.toMatchObject({
       code: 'TROUPE_VALUE_REFUSED',
@@ -41,7 +41,7 @@ describe('tasks on a host without a pool', () => {
   });
 
   it('take either all moved buffers or, if one cannot be detached, none', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const buffer = new ArrayBuffer(8);
     // This buffer belongs to Node's pool and cannot be detached.
     const fixed = Buffer.from('small').buffer;
@@ -58,7 +58,7 @@ describe('tasks on a host without a pool', () => {
   });
 
   it('require an input only if the function takes one', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const answer = system.compute(none);
     await system.settle();
     expect(await answer).toBe('nothing needed');

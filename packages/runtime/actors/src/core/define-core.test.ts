@@ -46,7 +46,7 @@ const member = <R>(group: ReadonlyMap<NodeId, R>, id: NodeId): R => {
 
 describe('a core running as actors', () => {
   it('finds its peers, and sends, persists, applies, replies and indicates', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: three, options: {}, subscriber });
     expect(await member(group, a).ask.request(chat)).toEqual({ kind: 'chatted', count: 1 });
@@ -63,13 +63,13 @@ describe('a core running as actors', () => {
   });
 
   it('fails if it applies a command but has no state machine', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, MachinelessNode, { group: 'g', members: { a: {} }, options: {} });
     await expect(member(group, a).ask.request(chat)).rejects.toThrow('has no state machine');
   });
 
   it('retains nothing of an answered request', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {} });
     for (let i = 0; i < 3; i++) await member(group, a).ask.request(chat);
     await system.advance(0);
@@ -78,7 +78,7 @@ describe('a core running as actors', () => {
   });
 
   it('acknowledges a persist in a later step, never in the step that requested it', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {}, subscriber });
     for (let i = 0; i < 3; i++) member(group, a).tell.request(chat);
@@ -88,7 +88,7 @@ describe('a core running as actors', () => {
   });
 
   it('applies commands after starting the writes of the same turn', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {}, subscriber });
     for (let i = 0; i < 2; i++) member(group, a).tell.request(chat);
@@ -98,7 +98,7 @@ describe('a core running as actors', () => {
   });
 
   it('lets other actors run during a slow command, even after many fast messages', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { told } = await listen(system);
     const group = await spawnGroup(system, LongNode, { group: 'g', members: { a: {} }, options: {} });
     const { clock } = system.kernel.host;
@@ -117,7 +117,7 @@ describe('a core running as actors', () => {
   });
 
   it('measures ticks in milliseconds of the host clock', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 20 } });
     await system.settle();
     const began = system.now;
@@ -129,7 +129,7 @@ describe('a core running as actors', () => {
   });
 
   it('keeps handling messages while asks are pending, and answers each ask', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = Array.from({ length: 5 }, () => member(group, a).ask.request('wait'));
     await system.settle();
@@ -141,7 +141,7 @@ describe('a core running as actors', () => {
   });
 
   it('stashes messages until its group is complete, and then handles them', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const first = await system.spawn(ChatterNode, start(a), { name: 'g/a' });
     const early = first.ask.request(chat);
@@ -154,7 +154,7 @@ describe('a core running as actors', () => {
   });
 
   it('loses no messages from members that became ready earlier', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const late = await system.spawn(
       BellNode,
@@ -172,7 +172,7 @@ describe('a core running as actors', () => {
   });
 
   it('with startsAlone, starts without the others and finds each that joins or replaces a stopped one', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const start = (self: NodeId) => ({ group: 'g', options: { self, nodes: [a, b] } });
     const first = await system.spawn(LonelyNode, start(a), { name: 'g/a' });
     expect(await first.ask.request(chat)).toMatchObject({ kind: 'chatted' });
@@ -188,7 +188,7 @@ describe('a core running as actors', () => {
   });
 
   it('does not start if its storage fails to load, and rejects asks with the reason', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, ForeignNode, { group: 'g', members: { a: {} }, options: {} });
     await expect(member(group, a).ask.request(chat)).rejects.toMatchObject({
       code: 'TROUPE_REFUSED',
@@ -200,7 +200,7 @@ describe('a core running as actors', () => {
   });
 
   it('waits for a storage that is in use, rejects asks with that reason, and eventually gives up', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const inUse = { code: 'TROUPE_REFUSED', data: { code: 'TROUPE_USED_FOR_TEST', by: 'b' } };
     const errors = () => system.logs.filter(({ level }) => level === 'error').length;
     used.times = 5;
@@ -223,7 +223,7 @@ describe('a core running as actors', () => {
   });
 
   it('waits indefinitely for disk space, and then for the storage to be released', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     Object.assign(used, { times: 3, isFull: true });
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     await system.advance(200_000);
@@ -236,7 +236,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails if isInUse throws on a retry', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     let tries = 0;
     const isInUse = (): boolean => {
       if (++tries === 2) throw new Error('it can not tell');
@@ -255,7 +255,7 @@ describe('a core running as actors', () => {
   });
 
   it('notifies actors that subscribed while it waited for its storage, and rejects a subscriber that is not a ref', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     used.times = 3;
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
@@ -269,7 +269,7 @@ describe('a core running as actors', () => {
   });
 
   it('stops retrying its storage when it is stopped', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     used.times = 5;
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     await member(group, a)[Symbol.asyncDispose]();
@@ -278,7 +278,7 @@ describe('a core running as actors', () => {
   });
 
   it('is not spawned by spawnGroup if the core rejects the options', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     await expect(
       spawnGroup(system, BellNode, { group: 'g', members: three, options: { pause: 0 } }),
     ).rejects.toMatchObject({
@@ -289,7 +289,7 @@ describe('a core running as actors', () => {
   });
 
   it('does not start if spawned directly with invalid options, and rejects asks with the reason', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { told } = await listen(system);
     const alone = await system.spawn(
       BellNode,
@@ -307,7 +307,7 @@ describe('a core running as actors', () => {
   });
 
   it('stops participating when its storage fails permanently, and rejects pending and later asks with the reason', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, TakenNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('wait');
     await system.settle();
@@ -324,7 +324,7 @@ describe('a core running as actors', () => {
   });
 
   it('closes its storage once, even if it is killed', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     for (const shutdown of [5_000, 'kill'] as const) {
       taken.closed = 0;
       const group = await spawnGroup(system, TakenNode, {
@@ -339,7 +339,7 @@ describe('a core running as actors', () => {
   });
 
   it('rejects pending asks and stops looking for peers when it is killed', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const start = { group: 'g', options: { self: a, nodes: [a, b] } };
     const lonely = await system.spawn(LonelyNode, start, { name: 'g/a', shutdown: 'kill' });
     await system.settle();
@@ -358,7 +358,7 @@ describe('a core running as actors', () => {
   });
 
   it('restarts with its durable records, peers and subscribers, and fails the asks of the previous incarnation', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {}, b: {} }, options: { pause: 1 } });
     const bell = member(group, a);
@@ -376,7 +376,7 @@ describe('a core running as actors', () => {
   });
 
   it('notifies the core when a write fails', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     refusing.appended = 0;
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, UnluckyNode, { group: 'g', members: { a: {} }, options: {}, subscriber });
@@ -390,7 +390,7 @@ describe('a core running as actors', () => {
   });
 
   it('counts the inputs that the core ignores, and survives malformed peer messages', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const ref = member(group, a);
     for (const envelope of [null, 7, {}, { from: 7 }, { from: a, message: 'x' }]) ref.tell.message(envelope as never);
@@ -400,7 +400,7 @@ describe('a core running as actors', () => {
   });
 
   it('drops messages to an unknown member and keeps running', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     member(group, a).tell.request('stranger');
     member(group, a).tell.request('ring');
@@ -409,7 +409,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails the ask if the reply cannot be sent, and keeps running', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('wait');
     await expect(member(group, a).ask.request('function')).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
@@ -419,7 +419,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails the ask if its status cannot be sent, and keeps running', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     const waiting = member(group, a).ask.request('spoil');
     await system.settle();
@@ -430,7 +430,7 @@ describe('a core running as actors', () => {
   });
 
   it('stashes tells while it waits for its storage', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     used.times = 3;
     const group = await spawnGroup(system, UsedNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     member(group, a).tell.message({ from: b, message: 'ring' });
@@ -440,7 +440,7 @@ describe('a core running as actors', () => {
   });
 
   it('turns stashed requests into dead letters when it gives up on its storage', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const dead: unknown[] = [];
     system.deadLetters.subscribe(({ payload, reason }) => void dead.push([payload, reason]));
     used.times = Number.POSITIVE_INFINITY;
@@ -458,7 +458,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails if its core throws a Refusal, and handles the next request in a new incarnation', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1 } });
     await system.settle();
     await expect(member(group, a).ask.request('refuse')).rejects.toMatchObject({ code: 'TROUPE_DEFINITION_INVALID' });
@@ -468,7 +468,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails if its state machine throws a Refusal', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, LongNode, { group: 'g', members: { a: {} }, options: {} });
     long.step = () => {
       throw new Refusal('No.');
@@ -482,7 +482,7 @@ describe('a core running as actors', () => {
   });
 
   it('does not notify the initial subscriber after it unsubscribes, even after a restart', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { subscriber, told } = await listen(system);
     const group = await spawnGroup(system, BellNode, {
       group: 'g',
@@ -499,7 +499,7 @@ describe('a core running as actors', () => {
   });
 
   it('rejects a subscriber without an indication handler, however it is added, and keeps running', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const of = { members: { a: {} }, options: {} };
     const deaf = member(await spawnGroup(system, ChatterNode, { ...of, group: 'deaf' }), a) as never;
     await expect(spawnGroup(system, ChatterNode, { ...of, group: 'g', subscriber: deaf })).rejects.toMatchObject({
@@ -527,7 +527,7 @@ describe('a core running as actors', () => {
   }
 
   it('rejects asks beyond the limit of pending asks', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const ref = await roomyBell(system);
     const open = Array.from({ length: OPEN_REQUESTS_MAX }, () =>
       ref.ask.request('wait', { timeout: 1_000 }).catch(() => 'timed out'),
@@ -551,7 +551,7 @@ describe('a core running as actors', () => {
   });
 
   it('applies that limit to asks that were queued behind a full link', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const ref = await roomyBell(system);
     for (let i = 1; i < OPEN_REQUESTS_MAX; i++) ref.ask.request('wait').catch(() => {});
     await system.settle();
@@ -567,7 +567,7 @@ describe('a core running as actors', () => {
   });
 
   it('leaves no timer behind when it stops', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, BellNode, { group: 'g', members: { a: {} }, options: { pause: 1_000 } });
     const waiting = expect(member(group, a).ask.request('ring')).rejects.toMatchObject({ code: 'TROUPE_ASK_LOST' });
     await system.settle();
@@ -578,7 +578,7 @@ describe('a core running as actors', () => {
   });
 
   it('releases its records and argument when it stops, even if refs to it remain', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const group = await spawnGroup(system, ChatterNode, { group: 'g', members: { a: {} }, options: {} });
     const cell = (member(group, a) as unknown as ActorRef).cell as Cell;
     await member(group, a).ask.request(chat);
@@ -589,7 +589,7 @@ describe('a core running as actors', () => {
   });
 
   it('fails if a member is not spawned under the name group/id', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     await system.spawn(
       BellNode,
       { group: 'g', options: { self: a, nodes: [a], pause: 1 } },
@@ -607,7 +607,7 @@ describe('a core running as actors', () => {
 
 describe('a group that cannot be spawned completely', () => {
   it('is stopped, and its names are released', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const members = { a: {}, b: { node: 'elsewhere' }, c: {} };
     const spawning = spawnGroup(system, ChatterNode, { group: 'g', members, options: {} });
     await expect(spawning).rejects.toMatchObject({ code: 'TROUPE_NODE_UNKNOWN' });
@@ -620,7 +620,7 @@ describe('a group that cannot be spawned completely', () => {
   });
 
   it('names the invalid option', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const spawn = (options: object) => spawnGroup(system, ChatterNode, options as never);
     const good = { group: 'g', members: three, options: {} };
     await expect(spawn({ ...good, members: undefined })).rejects.toThrow(

@@ -95,7 +95,7 @@ function nested(levels: number): unknown {
 
 describe('a request to a core', () => {
   it('is rejected before it reaches the core if it is too deep to be wrapped and forwarded', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const members = await spawnGroup(system, RelayNode, group);
     const member = members.get(a);
     const deep = { message: nested(498) };
@@ -110,7 +110,7 @@ describe('a request to a core', () => {
 
 describe('an indication of a core', () => {
   it('reaches the other subscribers, and the core continues, if one mailbox rejects it', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const full = await system.spawn(Listener, undefined, { mailbox: { capacity: 1, overflow: 'fail' } });
     const other = await system.spawn(Listener);
     const member = (await spawnGroup(system, RelayNode, { ...group, members: { a: {} } })).get(a);
@@ -124,7 +124,7 @@ describe('an indication of a core', () => {
 
 describe('a resource that a core grants', () => {
   it('is returned if the caller has timed out', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const member = (await spawnGroup(system, PorterNode, { ...group, members: { a: {} } })).get(a);
     expect(await member?.ask.request('take')).toBe('taken');
     const late = expect(member?.ask.request('take', { timeout: 10 })).rejects.toThrow('timed out');
@@ -137,7 +137,7 @@ describe('a resource that a core grants', () => {
 
 describe('a value that a core persists', () => {
   it('survives a failure if it is of any sendable type', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const member = (await spawnGroup(system, KeeperNode, { ...group, members: { a: {} } })).get(a);
     const kept = [new Date(7), nested(300), await system.spawn(Listener)];
     for (const keep of kept) member?.tell.request({ keep });

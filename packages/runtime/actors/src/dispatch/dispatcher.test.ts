@@ -30,7 +30,7 @@ function breakEnds(system: ReturnType<typeof testSystem>, times: number): void {
 }
 
 it('a message is not charged for the time since an ask that was never delivered', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const plain = await system.spawn(Plain);
   await expect(plain.ask.ping(undefined, { signal: AbortSignal.abort() })).rejects.toThrow();
   await system.advance(1_000);
@@ -42,7 +42,7 @@ it('a message is not charged for the time since an ask that was never delivered'
 describe('an error thrown by the runtime', () => {
   for (const kind of ['crash', 'crashLater'] as const)
     it(`ends only the current actor (${kind}), and leaves no actor marked as running`, async () => {
-      await using system = testSystem({ defaults: '0.4' });
+      await using system = testSystem();
       const [broken, other] = [await system.spawn(Plain), await system.spawn(Plain)];
       breakEnds(system, 1);
       broken.tell[kind]();
@@ -64,7 +64,7 @@ describe('an error thrown by the runtime', () => {
     });
 
   it('does not crash the node even if the forced end also throws', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [broken, other] = [await system.spawn(Plain), await system.spawn(Plain)];
     breakEnds(system, 2);
     broken.tell.crash();
@@ -74,7 +74,7 @@ describe('an error thrown by the runtime', () => {
 });
 
 it('an actor that is forcibly ended also stops its children', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const Parent = defineActor(import.meta, 'Parent', {
     init: () => ({}),
     on: {
@@ -96,7 +96,7 @@ it('an actor that is forcibly ended also stops its children', async () => {
 
 describe('a host task', () => {
   it('runs the actors that it scheduled without a microtask, and later turns use microtasks again', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const { dispatcher } = system.kernel;
     const soon = vi.spyOn(system.kernel.host.turns, 'soon');
     const actor = await system.spawn(Plain);
@@ -127,7 +127,7 @@ describe('an end-of-turn task', () => {
   });
 
   it('fails only its own actor if it throws', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [closing, other] = [await system.spawn(Closing), await system.spawn(Plain)];
     task = () => {
       throw new Error('the runtime is broken');
@@ -140,7 +140,7 @@ describe('an end-of-turn task', () => {
   });
 
   it('runs after the outbound messages of the turn are flushed', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const closing = await system.spawn(Closing);
     await system.settle();
     const order: string[] = [];
@@ -153,7 +153,7 @@ describe('an end-of-turn task', () => {
   });
 
   it('is not charged to the messages before or after it', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [closing, other] = [await system.spawn(Closing), await system.spawn(Plain)];
     const { clock } = system.kernel.host;
     const now = clock.now();
@@ -188,7 +188,7 @@ describe('turns', () => {
     });
 
     async function numbered(count: number) {
-      const system = testSystem({ defaults: '0.4' });
+      const system = testSystem();
       const actors = await Promise.all(Array.from({ length: count }, (_, number) => system.spawn(Numbered, number)));
       const { dispatcher, host } = system.kernel;
       const now = host.clock.now();
@@ -272,7 +272,7 @@ describe('turns', () => {
   let other: RefOf<typeof Taker>;
 
   it('an actor that has sent many messages yields to others before its next message', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     other = await system.spawn(Taker);
     const sender = await system.spawn(Sender);
     sender.tell.send(40);

@@ -48,7 +48,7 @@ const PeerActor = defineActor(import.meta, 'Peer', {
 
 describe('a blocked sender', () => {
   it('is resumed if the receiver is waiting for its reply', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [asks, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const answer = asks.ask.askAfter({ who: floods, delay: 10 });
     await system.settle();
@@ -62,7 +62,7 @@ describe('a blocked sender', () => {
   });
 
   it('stays paused if there is no deadlock', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [busy, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const other = await system.spawn(PeerActor);
     const answer = busy.ask.askAfter({ who: other, delay: 2_000 });
@@ -82,7 +82,7 @@ describe('a blocked sender', () => {
 
 describe('a handler that awaits room', () => {
   it('is resumed if the receiver is also awaiting room in its mailbox', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [one, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     one.tell.floodPolitely({ to: other, count: 9 });
     other.tell.floodPolitely({ to: one, count: 9 });
@@ -91,7 +91,7 @@ describe('a handler that awaits room', () => {
   });
 
   it('is resumed if the receiver is waiting for its reply, or is the same actor', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [asks, floods] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
     const answer = asks.ask.askAfter({ who: floods, delay: 10 });
     await system.settle();
@@ -105,7 +105,7 @@ describe('a handler that awaits room', () => {
 });
 
 it('a sender that awaits room before each message can fill the mailbox of a busy actor', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [busy, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: other, delay: 1_000 });
   await system.settle();
@@ -125,7 +125,7 @@ it('a sender that awaits room before each message can fill the mailbox of a busy
 });
 
 it('a cancelled wait for room does not take a slot from other waiters', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [busy, other] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: other, delay: 1_000 });
   await system.settle();
@@ -143,7 +143,7 @@ it('a cancelled wait for room does not take a slot from other waiters', async ()
 });
 
 it('a coalesced message becomes a dead letter that names its sender', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [busy, sender] = [await system.spawn(PeerActor), await system.spawn(PeerActor)];
   const answer = busy.ask.askAfter({ who: sender, delay: 10 });
   await system.settle();

@@ -16,7 +16,7 @@ const Reader = defineActor(import.meta, 'Reader', {
 });
 
 it('an actor that repeatedly subscribes and unsubscribes leaks nothing', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const reader = await system.spawn(Reader);
   const ends = () => (reader as unknown as ActorRef).cell?.cold?.ends?.size;
   for (let n = 0; n < 10; n++) {
@@ -29,7 +29,7 @@ it('an actor that repeatedly subscribes and unsubscribes leaks nothing', async (
 });
 
 it('an application that subscribes to many topics in sequence leaks nothing', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const topics = system.kernel.use(Topics);
   const listenedTo = () => (topics as unknown as { readonly listeners: ReadonlyMap<string, unknown> }).listeners.size;
   const topic = defineTopic<string>('room 1');

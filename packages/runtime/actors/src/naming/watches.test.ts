@@ -22,7 +22,7 @@ const Watcher = defineActor(import.meta, 'Watcher', {
 const Offered = defineActor(import.meta, 'Offered', { init: () => ({}), on: {} });
 
 it('a watcher whose mailbox was full during changes receives the current list', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [first, second] = [
     await system.spawn(Offered, undefined, { offer: 'watched' }),
     await system.spawn(Offered, undefined, { offer: 'watched' }),
@@ -39,7 +39,7 @@ it('a watcher whose mailbox was full during changes receives the current list', 
 });
 
 it('unwatch also unregisters the watch from its signal and its incarnation', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const { signal } = new AbortController();
   const Passing = defineActor(import.meta, 'Passing', {
     init: () => ({}),
@@ -58,7 +58,7 @@ it('unwatch also unregisters the watch from its signal and its incarnation', asy
 
 it('thousands of simultaneous changes are reported in a few lists, and the last is correct', async () => {
   const COUNT = 2_000;
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const lists: number[] = [];
   system.watch('watched', (refs) => void lists.push(refs.length));
   const offered = await Promise.all(

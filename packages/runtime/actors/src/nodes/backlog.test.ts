@@ -16,7 +16,7 @@ function fill(backlog: Backlog, target: number, payload: unknown = MIB): number 
 
 describe('the limit for messages from outside an actor', () => {
   it('is 64 MiB, and sent frames free their share', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const backlog = new Backlog(system.kernel, 1, true);
     expect(fill(backlog, SLOW)).toBe(64);
     let sent = 0;
@@ -25,20 +25,20 @@ describe('the limit for messages from outside an actor', () => {
   });
 
   it('counts every row of a long list', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const rows = Array.from({ length: 20_000 }, () => ({ text: MIB.slice(0, 2_000) }));
     expect(fill(new Backlog(system.kernel, 1, true), SLOW, rows)).toBe(2);
   });
 
   it('leaves out messages from actors', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const backlog = new Backlog(system.kernel, 1, true);
     backlog.add(FrameType.Tell, 0, SLOW, SENDER, 0, 0, MIB, undefined);
     expect(fill(backlog, SLOW)).toBe(64);
   });
 
   it('leaves out messages for a paused actor, which accepts no more', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const backlog = new Backlog(system.kernel, 1, true);
     fill(backlog, SLOW);
     backlog.pause(new Set([SLOW]));

@@ -35,7 +35,7 @@ const heard: { readonly [what: string]: Heard } = {
 
 describe.each(Object.entries(heard))('a listener for %s', (_what, { subscribe, happen }) => {
   it('that resubscribes in its callback is called once per notification', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     subscribe(system, () => {});
     let told = 0;
     const listen = (): void => {
@@ -52,7 +52,7 @@ describe.each(Object.entries(heard))('a listener for %s', (_what, { subscribe, h
   });
 
   it('is not called if an earlier listener has unsubscribed it', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     let told = 0;
     subscribe(system, () => end());
     const end = subscribe(system, () => told++);

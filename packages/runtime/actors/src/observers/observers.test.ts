@@ -15,7 +15,7 @@ const warnings = ({ logs }: TestSystem): unknown[] =>
   logs.filter(({ level }) => level === 'warn').map(({ fields }) => fields);
 
 it('warns of each slow handler once a minute unless it takes twice as long, and counts every call', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [sleeper] = await Promise.all([system.spawn(Sleeper), system.spawn(Sleeper), system.advance(3_000)]);
   for (const time of [1_500, 2_000, 3_000, 1_600]) sleeper.tell.sleep(time);
   await system.advance(70_000);
@@ -29,7 +29,7 @@ it('warns of each slow handler once a minute unless it takes twice as long, and 
 });
 
 it('does not warn of a protocol member that waits for its store to open', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const opened = Promise.withResolvers<undefined>();
   const storage = () => ({ lifetime: 'thread' as const, load: () => opened.promise, append: async () => {} });
   const Opening = defineCore(import.meta, 'Opening', bell, { storage });

@@ -25,7 +25,7 @@ const Sharer = defineActor(import.meta, 'Sharer', {
 
 describe('a value shared within a thread arrives uncopied', () => {
   it('from a one-shot timer, while a periodic timer copies it and rejects it if it is not data', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     await sharer.ask.later();
     await system.advance(5);
@@ -34,7 +34,7 @@ describe('a value shared within a thread arrives uncopied', () => {
   });
 
   it('as a dead letter, if a timer finds the mailbox full', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     await sharer.ask.later();
     sharer.tell.nap(10);
@@ -45,7 +45,7 @@ describe('a value shared within a thread arrives uncopied', () => {
   });
 
   it('in a stream request', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     expect(await sharer.stream.calls(share(FUNCTIONS)).next()).toEqual({ done: false, value: 'hello' });
   });

@@ -50,7 +50,7 @@ test.each([
 ] as const)(
   'after %s, an actor in %s is suspended with the reason "%s", since resume covers only the current handler',
   async (before, at, why) => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const [actor, other] = [await system.spawn(Resuming, undefined, { name: 'one' }), await system.spawn(Resuming)];
     const tell = actor.tell as unknown as Record<string, (payload: unknown) => void>;
     const payloadOf = (kind: string): unknown => (/sleep/.test(kind) ? LONG : other);

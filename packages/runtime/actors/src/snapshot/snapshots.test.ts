@@ -44,7 +44,7 @@ const Sleeper = defineActor(import.meta, 'snapshot-sleeper', {
 });
 
 test('a test system takes a snapshot without advancing virtual time', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const sleeper = await system.spawn(Sleeper);
   sleeper.tell.later(500);
   await system.advance(200);
@@ -55,7 +55,7 @@ test('a test system takes a snapshot without advancing virtual time', async () =
 });
 
 test('a snapshot lists a suspended actor with its message and asks, and also a streaming actor', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [asker, asked, streamer] = [
     await system.spawn(Sleeper),
     await system.spawn(Sleeper),
@@ -77,7 +77,7 @@ test('a snapshot lists a suspended actor with its message and asks, and also a s
 });
 
 test('whenIdle waits on the clock of the system', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const sleeper = await system.spawn(Sleeper);
   sleeper.tell.sleep(300);
   await system.settle();
@@ -87,7 +87,7 @@ test('whenIdle waits on the clock of the system', async () => {
 });
 
 test('an aborted snapshot leaves no async hooks enabled', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const { scope } = system.kernel.host;
   const watching = new Set<object>();
   vi.spyOn(scope, 'watch').mockImplementation(() => {
@@ -105,7 +105,7 @@ test('an aborted snapshot leaves no async hooks enabled', async () => {
 });
 
 test('an actor with an unawaited ask counts as suspended, unless it has failed since', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [left, failed, asked] = [
     await system.spawn(Sleeper, undefined, { name: 'left' }),
     await system.spawn(Sleeper),
@@ -128,7 +128,7 @@ test('an actor with an unawaited ask counts as suspended, unless it has failed s
 });
 
 test('whenIdle stops retrying if the system stops just after an attempt fails', async () => {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   (await system.spawn(Sleeper)).tell.sleep(300);
   const taking = system.snapshot({ whenIdle: true });
   const snapshots = system.kernel.use(Snapshots);
@@ -140,13 +140,13 @@ test('whenIdle stops retrying if the system stops just after an attempt fails', 
 
 test('timers in a restored system fire at the times they would have', async () => {
   const snapshot = await (async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const sleeper = await system.spawn(Sleeper);
     sleeper.tell.later(500);
     await system.advance(200);
     return await system.snapshot();
   })();
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   await system.restore(snapshot);
   await system.advance(299);
   expect((await system.snapshot()).actors[0]?.timers).toHaveLength(1);
@@ -172,7 +172,7 @@ const Linked = defineActor(import.meta, 'snapshot-linked', {
 
 test('links and monitors are notified about an actor that is not restored because its supervisor had stopped', async () => {
   const snapshot = await (async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const orphan = await system.spawn(Linked);
     for (const kind of ['link', 'monitor'] as const) (await system.spawn(Linked)).tell[kind](orphan);
     await system.settle();
@@ -181,7 +181,7 @@ test('links and monitors are notified about an actor that is not restored becaus
   const [orphan, ...others] = snapshot.actors as [ActorSnapshot, ...ActorSnapshot[]];
   // Its supervisor had stopped, and the request to stop it was in flight.
   const parent = new ActorAddress(orphan.node, 1_000, orphan.definition, undefined);
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   await system.restore({ ...snapshot, actors: [{ ...orphan, parent }, ...others] });
   await system.settle();
   const { actors } = await system.snapshot();
@@ -223,7 +223,7 @@ const coinsIn = ({ actors }: { readonly actors: readonly ActorSnapshot[] }): num
   }, 0);
 
 test('a snapshot has exactly the actors that existed at the instant, even if actors stop and start during the sweep', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const families: Purse[][] = [];
   for (let family = 0; family < 4; family++)
     families.push((await (await system.spawn(Family)).ask.raise(10)) as unknown as Purse[]);
@@ -249,7 +249,7 @@ test('a snapshot has exactly the actors that existed at the instant, even if act
 });
 
 test('snapshots after an aborted one are complete, even after more aborts than there are mark bits', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
   const { host } = system.kernel;
@@ -269,7 +269,7 @@ test('snapshots after an aborted one are complete, even after more aborts than t
 });
 
 test('a copy that fails at the instant leaves no marks on other suspended actors, which appear once in the next snapshot', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [sleeper, holder] = [await system.spawn(Sleeper), await system.spawn(Holder)];
   sleeper.tell.holdWhatIsNoData();
   holder.tell.takeTime();
@@ -317,7 +317,7 @@ test.each([
 ])(
   'an actor that was stopping at the instant counts as suspended, even if it stops before it is copied',
   async (whenIdle, why) => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const stopping = await system.spawn(Interrupted);
     await system.spawn(Holder);
     void system.stop(stopping);
@@ -334,7 +334,7 @@ test.each([
 );
 
 test('an actor that was reading a stream at the instant counts as suspended, even if the stream ends before it is copied', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const reading = await system.spawn(Interrupted);
   await system.spawn(Holder);
   reading.tell.read();
@@ -347,7 +347,7 @@ test('an actor that was reading a stream at the instant counts as suspended, eve
 });
 
 test('a snapshot is aborted only once when a handler resumes early, so later snapshots do not share an encoder', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const [dozing, asleep, large] = [
     await system.spawn(Interrupted),
     await system.spawn(Interrupted),
@@ -377,7 +377,7 @@ const Nested = defineActor(import.meta, 'snapshot-nested', {
 });
 
 test('a forcibly ended actor can have a tree below it that is deeper than the call stack', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const { ending } = system.kernel.lifecycle as unknown as { readonly ending: Ending };
   const top = (await system.spawn(Nested)) as unknown as { readonly cell: Cell };
   let lowest = top as typeof top & { readonly ask: { raise(): Promise<unknown> } };
@@ -393,7 +393,7 @@ const Text = defineActor(import.meta, 'snapshot-text', {
 });
 
 test('no actor stays paused after a snapshot exceeds maxBytes, whatever the limit', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const large = (await system.spawn(Text, 100_000)) as unknown as { readonly cell: Cell };
   // These actors are copied before the large one.
   await (await system.spawn(Family)).ask.raise(1_000);
@@ -406,7 +406,7 @@ test('no actor stays paused after a snapshot exceeds maxBytes, whatever the limi
 });
 
 test('concurrent snapshots aborted by an early resumption are all retried, although their marks are not yet cleared', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
   (await system.spawn(Interrupted)).tell.doze(100_000);
@@ -426,12 +426,12 @@ test('concurrent snapshots aborted by an early resumption are all retried, altho
 
 test('an actor that the application adds to a snapshot does not share its id with a later actor', async () => {
   const snapshot = await (async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     await system.spawn(Holder);
     return await system.snapshot();
   })();
   const [holder] = snapshot.actors as [ActorSnapshot];
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   await system.restore({ ...snapshot, actors: [holder, { ...holder, id: holder.id + 2 }] });
   for (let count = 0; count < 3; count++) await system.spawn(Holder);
   const { actors } = await system.snapshot();
@@ -464,7 +464,7 @@ test.each([
   ['its finally block', -1],
 ])('a streaming actor cannot be restored, even if it has resume and is suspended in %s', async (_, delay) => {
   const snapshot = await (async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const streamer = await system.spawn(Resuming);
     const numbers = streamer.stream.numbers(Math.abs(delay));
     await numbers.next();
@@ -474,6 +474,6 @@ test.each([
     return await system.snapshot();
   })();
   expect(snapshot.suspended).toMatchObject([{ why: 'it streams' }]);
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   await expect(system.restore(snapshot)).rejects.toMatchObject({ code: 'TROUPE_SNAPSHOT_SUSPENDED' });
 });

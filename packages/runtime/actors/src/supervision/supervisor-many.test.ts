@@ -62,7 +62,7 @@ const BadStart = defineActor(import.meta, 'BadStart', {
 
 describe('stopping and starting many actors', () => {
   it('a deep chain of supervisors stops from the bottom up', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     stopped = 0;
     const top = (await system.spawn(Tree)) as unknown as NodeRef;
     for (let depth = 1, last = top; depth < MANY; depth++) last = await last.ask.grow();
@@ -71,7 +71,7 @@ describe('stopping and starting many actors', () => {
   });
 
   it('all children of a wide one-for-all supervisor restart together', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const top = (await system.spawn(Tree)) as unknown as NodeRef;
     await top.ask.wide(MANY);
     stopped = 0;
@@ -82,7 +82,7 @@ describe('stopping and starting many actors', () => {
   });
 
   it('a long chain of links stops when its first actor does', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     stopped = 0;
     const spawn = async () => (await system.spawn(Tree, undefined, { restart: 'temporary' })) as unknown as NodeRef;
     const first = await spawn();
@@ -98,7 +98,7 @@ describe('stopping and starting many actors', () => {
 
   it('a start that keeps failing does not block the event loop before its supervisor gives up', async () => {
     starts = 0;
-    const system = testSystem({ defaults: '0.4', supervision: { intensity: 150 } });
+    const system = testSystem({ supervision: { intensity: 150 } });
     const other = (await system.spawn(Tree)) as unknown as NodeRef;
     const bad = await system.spawn(BadStart);
     bad.tell.crash();
@@ -112,7 +112,7 @@ describe('stopping and starting many actors', () => {
 });
 
 it('restart requests to a node keep their order and stay below its request limit', async () => {
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const { remoteChildren } = system.kernel;
   const begun: number[] = [];
   let open = 0;

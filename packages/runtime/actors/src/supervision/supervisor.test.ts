@@ -100,7 +100,7 @@ async function family(
   children: Record<string, ChildOptions>,
   own: ChildOptions = { restart: 'temporary' },
 ) {
-  const system = testSystem({ defaults: '0.4' });
+  const system = testSystem();
   const events: SystemEvent[] = [];
   system.onEvent((event) => events.push(event));
   const top = await system.spawn(definition, 'top', own);
@@ -227,7 +227,7 @@ describe('restart types', () => {
   });
 
   it('a child without options is transient', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const top = await system.spawn(OneForOne, 'top');
     const a = await top.ask.start({ id: 'a' });
     a.tell.end();
@@ -297,7 +297,7 @@ describe('restart intensity', () => {
   });
 
   it('stops the system with the reason if the root exceeds it', async () => {
-    const system = testSystem({ defaults: '0.4', supervision: { intensity: 1 } });
+    const system = testSystem({ supervision: { intensity: 1 } });
     const worker = await system.spawn(Worker, 'a', { restart: 'permanent' });
     worker.tell.crash();
     worker.tell.crash();
@@ -310,7 +310,7 @@ describe('restart intensity', () => {
 
 describe('a system whose significant actor stops', () => {
   it('stops in order and logs no failure', async () => {
-    const system = testSystem({ defaults: '0.4', supervision: { autoShutdown: 'any-significant' } });
+    const system = testSystem({ supervision: { autoShutdown: 'any-significant' } });
     const worker = await system.spawn(Worker, 'a', { significant: true });
     worker.tell.end();
     expect(await system.whenEnded).toEqual({ kind: 'shutdown' });
@@ -513,7 +513,7 @@ describe('stopping', () => {
 
 describe('draining the system', () => {
   it('takes at most its timeout for queued messages and again for stopping, however many actors hang', async () => {
-    const system = testSystem({ defaults: '0.4' });
+    const system = testSystem();
     const tidy = await system.spawn(Worker, 'tidy', { shutdown: 'infinity' });
     for (let n = 0; n < 10; n++) (await system.spawn(Worker, `${n}`, { shutdown: 200 })).tell.hang();
     tidying.set('tidy', new Promise(() => {}));

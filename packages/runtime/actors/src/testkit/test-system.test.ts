@@ -54,14 +54,14 @@ const Pacing = defineActor(import.meta, 'Pacing', {
 
 describe('a system under virtual time', () => {
   it('rejects a string as the time to advance by', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const before = system.now;
     await expect(system.advance('5' as never)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
     expect(system.now).toBe(before);
   });
 
   it('never moves its clock backwards during concurrent advances', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const alarm = await system.spawn(Alarm, (await system.probe(ListenerActor)).ref);
     const start = system.now;
     const naps = Promise.all([alarm.ask.nap(500), alarm.ask.nap(500)]);
@@ -70,7 +70,7 @@ describe('a system under virtual time', () => {
   });
 
   it('stops at the last timer when advanced by Infinity', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
     const start = system.now;
@@ -84,7 +84,7 @@ describe('a system under virtual time', () => {
   });
 
   it('fires timers on time, and only when the clock is advanced', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
     alarm.tell.set(100);
@@ -95,7 +95,7 @@ describe('a system under virtual time', () => {
   });
 
   it('supports the clock and trace options', async () => {
-    await using system = testSystem({ defaults: '0.4', clock: { kind: 'hybrid' }, trace: { limit: 16 } });
+    await using system = testSystem({ clock: { kind: 'hybrid' }, trace: { limit: 16 } });
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
     alarm.tell.set(100);
@@ -106,11 +106,11 @@ describe('a system under virtual time', () => {
     // The events have virtual times.
     const rings = events.filter(({ text }) => text === 'ring').map(({ kind, at }) => `${kind} at ${at}`);
     expect(rings).toEqual(['timer', 'send', 'begin', 'end'].map((kind) => `${kind} at ${system.now}`));
-    expect(() => testSystem({ defaults: '0.4', clock: 'sundial' as never })).toThrow('Expected clock to be one of');
+    expect(() => testSystem({ clock: 'sundial' as never })).toThrow('Expected clock to be one of');
   });
 
   it('fires the timers of different actors in order, each at its due time', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const [early, late] = [await system.spawn(Alarm, probe.ref), await system.spawn(Alarm, probe.ref)];
     late.tell.set(50);
@@ -126,7 +126,7 @@ describe('a system under virtual time', () => {
   });
 
   it('answers asks without advancing the clock, and ends sleeps when it advances', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
     const start = system.now;
@@ -138,7 +138,7 @@ describe('a system under virtual time', () => {
 
   it('produces the same random numbers from the same seed', async () => {
     const draws = async (seed: number) => {
-      await using system = testSystem({ defaults: '0.4', seed });
+      await using system = testSystem({ seed });
       const probe = await system.probe(ListenerActor);
       const alarm = await system.spawn(Alarm, probe.ref);
       return [await alarm.ask.draw(), await alarm.ask.draw()];
@@ -148,7 +148,7 @@ describe('a system under virtual time', () => {
   });
 
   it('stops despite a hung handler, by advancing past the shutdown time', async () => {
-    const system = testSystem({ defaults: '0.4' });
+    const system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref, { shutdown: 60_000 });
     const answer = alarm.ask.stuck(undefined, { timeout: 1e9 });
@@ -159,7 +159,7 @@ describe('a system under virtual time', () => {
   });
 
   it('throws on dispose if a hung handler has an infinite shutdown time', async () => {
-    const system = testSystem({ defaults: '0.4' });
+    const system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref, { shutdown: 'infinity' });
     alarm.tell.stuck();
@@ -168,7 +168,7 @@ describe('a system under virtual time', () => {
   });
 
   it('throws if actors never become idle', async () => {
-    const system = testSystem({ defaults: '0.4' });
+    const system = testSystem();
     const forever = await system.spawn(Forever);
     forever.tell.again();
     await expect(system.settle()).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
@@ -177,13 +177,13 @@ describe('a system under virtual time', () => {
   });
 
   it('throws if zero-delay timers keep the clock from advancing', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     (await system.spawn(Forever)).tell.poll();
     await expect(system.advance(1)).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
   });
 
   it('becomes idle when an actor awaits room in a small mailbox many times', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const to = await system.spawn(ListenerActor, undefined, { mailbox: { capacity: 4 } });
     const rung = (await system.spawn(Pacing)).ask.ring({ to, times: 2_000 });
     await system.settle();
@@ -191,7 +191,7 @@ describe('a system under virtual time', () => {
   });
 
   it('captures its log', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const talker = await system.spawn(Talker);
     await talker.ask.say('hello');
     expect(system.logs).toEqual([
@@ -200,11 +200,9 @@ describe('a system under virtual time', () => {
   });
 
   it('rejects a negative advance and a seed that is not an integer', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     await expect(system.advance(-1)).rejects.toMatchObject({ code: 'TROUPE_OPTION_INVALID' });
-    expect(() => testSystem({ defaults: '0.4', seed: 0.5 })).toThrow(
-      expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }),
-    );
+    expect(() => testSystem({ seed: 0.5 })).toThrow(expect.objectContaining({ code: 'TROUPE_OPTION_INVALID' }));
   });
 });
 
@@ -233,7 +231,7 @@ describe('a probe', () => {
   const unmet = { code: 'TROUPE_PROBE_UNMET' };
 
   it('answers more asks than an ordinary stash can hold', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (let n = 0; n < 10_100; n++) {
       const answer = probe.ref.ask.askRequest('?');
@@ -243,7 +241,7 @@ describe('a probe', () => {
   });
 
   it('matches messages in order by kind, value and predicate', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (const n of [1, 2, 3]) probe.ref.tell.rang(n);
     await probe.expect('rang');
@@ -253,7 +251,7 @@ describe('a probe', () => {
   });
 
   it('fails an unmet expectation and shows the message it received', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     probe.ref.tell.rang(1);
     await expect(probe.expect('rang', 2)).rejects.toMatchObject({
@@ -269,14 +267,14 @@ describe('a probe', () => {
   });
 
   it('shows differences that JSON would hide', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     probe.ref.tell.rang(new Map([['a', 1n]]) as never);
     await expect(probe.expect('rang', new Map([['a', 2n]]) as never)).rejects.toThrow(/'a' => 2n.*'a' => 1n/);
   });
 
   it('discards earlier messages when it fishes for one', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     for (const n of [1, 2, 3]) probe.ref.tell.rang(n);
     expect((await probe.fish('rang', 2)).payload).toBe(2);
@@ -285,14 +283,14 @@ describe('a probe', () => {
   });
 
   it('stops fishing after the time limit, however many other messages arrive', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     (await system.spawn(Alarm, probe.ref)).tell.repeat(50);
     await expect(probe.fish('rang', 9, { within: 100 })).rejects.toMatchObject(unmet);
   });
 
   it('rejects an invalid time limit before it advances the clock', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     (await system.spawn(Alarm, probe.ref)).tell.set(500);
     for (const within of [Number.NaN, '5' as never, -1])
@@ -300,7 +298,7 @@ describe('a probe', () => {
   });
 
   it('advances the clock only as far as within allows', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const alarm = await system.spawn(Alarm, probe.ref);
     alarm.tell.set(500);
@@ -320,7 +318,7 @@ describe('a probe', () => {
   });
 
   it('answers asks when the test replies, and accepts other messages meanwhile', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const [first, second] = [probe.ref.ask.askRequest('one'), probe.ref.ask.askRequest('three')];
     probe.ref.tell.rang(1);
@@ -336,7 +334,7 @@ describe('a probe', () => {
   });
 
   it('records that a stream was opened, and returns an empty stream', async () => {
-    await using system = testSystem({ defaults: '0.4' });
+    await using system = testSystem();
     const probe = await system.probe(ListenerActor);
     const items: number[] = [];
     for await (const item of probe.ref.stream.counted(3)) items.push(item);

@@ -17,7 +17,6 @@ const logs: unknown[] = [];
 const logger = loggerOf(() => (fields, text) => void logs.push(fields, text));
 const start = ({ urls }: Pick<NatsBroker, 'urls'>, options: Partial<NatsOptions>) =>
   createSystem({
-    defaults: '0.4',
     logger,
     handleSigterm: false,
     cluster: nats({ servers: urls, name: 'shop', process: 'a', ...options }),

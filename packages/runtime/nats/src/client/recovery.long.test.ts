@@ -37,7 +37,6 @@ async function configurable(config: string) {
 async function start({ urls }: NatsBroker, options: Partial<NatsOptions> = {}) {
   const log: unknown[] = [];
   const system = await createSystem({
-    defaults: '0.4',
     logger: loggerOf(() => (_fields, text) => void log.push(text)),
     handleSigterm: false,
     definitions: [Scale],

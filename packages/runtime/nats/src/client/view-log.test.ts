@@ -21,7 +21,6 @@ describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout:
     const options = { servers: broker.urls, name, process: 'a' };
     const start = (process: string) =>
       createSystem({
-        defaults: '0.4',
         logLevel: 'fatal',
         handleSigterm: false,
         cluster: nats({ ...options, process, evictAfter: 1_000 }),

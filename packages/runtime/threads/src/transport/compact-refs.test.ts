@@ -14,8 +14,8 @@ const [Short, Long, Huge] = [define('Short', 1), define('Long', 20), define('Hug
 const MESSAGES = 12_000;
 
 it('gives the fast path the same refs as the first message, whether named, stopped or of several definitions', async () => {
-  await using system = testSystem({ defaults: '0.4' });
-  await using other = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
+  await using other = testSystem();
   const stopped = await system.spawn(Long);
   const usual = [await system.spawn(Short), await system.spawn(Short, undefined, { name: 'named' }), stopped];
   const references = new CompactRefs((stopped as unknown as { kernel: Kernel }).kernel);

@@ -12,7 +12,7 @@ import { exploreActors } from './explore-actors.ts';
 const walking = defineActorSimulation({
   name: 'walking',
   nodes: 2,
-  options: { defaults: '0.4' },
+  options: {},
   observed: () => ({ seen: 0, steps: 0 }),
   run: async (system, world) => {
     const counter = await system.spawn(Counter, 0, { node: 'n1' });
@@ -38,7 +38,7 @@ test('checks finally properties after the whole fault-free phase, even if eventu
   const late = defineActorSimulation({
     name: 'late',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ told: false }),
     run: (_system, world) => {
       world.after(2_000, () => {
@@ -69,7 +69,7 @@ test('rejects a program that chooses among zero alternatives', async () => {
   const choosing = defineActorSimulation({
     name: 'choosing',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     run: (_, world) => void world.choose('x', 0),
   });
   expect((await runActors(choosing, new RandomChooser(1))).violation).toMatchObject({
@@ -82,7 +82,7 @@ test('hides a failed actor from properties until it has restarted', async () => 
   const failing = defineActorSimulation({
     name: 'failing',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     run: async (system, world) => {
       const counter = await system.spawn(Counter, 7, { node: 'n1' });
       counter.tell.crash();
@@ -118,7 +118,7 @@ test('rejects a string that exceeds the frame size limit at the sender, as threa
   const telling = defineActorSimulation({
     name: 'telling',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ code: '' }),
     run: async (system, world) => {
       const counter = await system.spawn(Counter, 0, { node: 'n1' });
@@ -146,7 +146,7 @@ test('enables buggify in some runs during the fault phase, and never outside the
   const asking = defineActorSimulation({
     name: 'rare',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ before: 0, after: 0 }),
     run: async (system, world) => {
       const rare = await system.spawn(Rare, undefined, { node: 'main' });
@@ -163,7 +163,7 @@ test('enables buggify in some runs during the fault phase, and never outside the
   const rare = outcomes.filter(({ reached }) => reached.length > 0).length;
   expect(rare).toBeGreaterThan(0);
   expect(rare).toBeLessThan(30);
-  await using system = testSystem({ defaults: '0.4' });
+  await using system = testSystem();
   const actor = await system.spawn(Rare);
   for (let times = 0; times < 50; times++) expect(await actor.ask.isRare('stop early')).toBe(false);
 });

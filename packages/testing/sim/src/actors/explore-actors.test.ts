@@ -8,7 +8,7 @@ function clerks(isInTurn: boolean): ActorSimulation<{ value: number }> {
   return defineActorSimulation({
     name: 'clerks',
     nodes: 2,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ value: -1 }),
     run: async (system, world) => {
       const book = await system.spawn(Book, undefined, { node: 'main' });
@@ -33,7 +33,7 @@ function keeping(kind: 'keep' | 'keepLazily', faults: Omit<ActorExploration, 'no
   return defineActorSimulation({
     name: 'keeping',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ acknowledged: 0, written: 0 }),
     run: async (system, world) => {
       const book = await system.spawn(Book, undefined, { node: 'main' });
@@ -60,7 +60,7 @@ function telling(each: number, seen: Set<string>): ActorSimulation<{ read: numbe
   return defineActorSimulation({
     name: 'telling',
     nodes: 3,
-    options: { defaults: '0.4' },
+    options: {},
     observed: () => ({ read: [] as number[] }),
     run: async (system, world) => {
       const book = await system.spawn(Book, undefined, { node: 'n3' });
@@ -123,7 +123,7 @@ describe('exploreActors', () => {
     const passing = defineActorSimulation({
       name: 'passing',
       nodes: 1,
-      options: { defaults: '0.4', redeliver: 'begun' },
+      options: { redeliver: 'begun' },
       run: async (system, world) => {
         const book = await system.spawn(Book, undefined, { node: 'main' });
         const clerk = await system.spawn(Clerk, book, { node: 'n1' });

@@ -15,7 +15,7 @@ async function simulated(program: Program, chooser: Chooser = new RandomChooser(
   const simulation: ActorSimulation = {
     name: 'disk',
     nodes: 1,
-    options: { defaults: '0.4' },
+    options: {},
     faults: { processes: { crashes: () => 0, pauses: false, slow: false }, disk },
     safetyTicks: 20_000,
     run: (system, world) => program(world, system),

@@ -12,7 +12,7 @@ const doing = (what: Act) =>
     defineActorSimulation({
       name: 'offence',
       nodes: 1,
-      options: { defaults: '0.4' },
+      options: {},
       livenessTicks: 6_000,
       run: async (system) => {
         const offender = await system.spawn(Offender, undefined, { node: 'n1' });
@@ -79,7 +79,7 @@ test('an actor that resumes after real file I/O fails its run with TROUPE_SIM_ES
     defineActorSimulation({
       name: 'escape',
       nodes: 1,
-      options: { defaults: '0.4' },
+      options: {},
       livenessTicks: 10_000_000,
       run: async (system, world) => {
         const offender = await system.spawn(Offender, undefined, { node: 'n1' });
@@ -101,7 +101,7 @@ test('file I/O that completes after virtual time has run out is reported as TROU
     defineActorSimulation({
       name: 'late-escape',
       nodes: 1,
-      options: { defaults: '0.4' },
+      options: {},
       run: async (system) => {
         const offender = await system.spawn(Offender, undefined, { node: 'n1' });
         await offender.ask.act('file', { timeout: Number.POSITIVE_INFINITY });
@@ -121,7 +121,7 @@ test('an unhandled rejection fails its run with TROUPE_SIM_UNHANDLED', async () 
       defineActorSimulation({
         name: 'rejection',
         nodes: 1,
-        options: { defaults: '0.4' },
+        options: {},
         run: async (system, world) => {
           const offender = await system.spawn(Offender, undefined, { node: 'n1' });
           offender.tell.reject();

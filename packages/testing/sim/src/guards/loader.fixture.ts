@@ -10,7 +10,7 @@ export const load = (what: Act | 'loop'): Promise<Runnable> =>
       defineActorSimulation({
         name: 'offence',
         nodes: 1,
-        options: { defaults: '0.4' },
+        options: {},
         faults: { processes: { crashes: () => 0 } },
         run: async (system) => {
           const offender = await system.spawn(Offender, undefined, { node: 'n1' });

@@ -8,7 +8,7 @@ it('an exploration of actors respects its limits, and rejects options that apply
     defineActorSimulation({
       name: 'two writers',
       nodes: 2,
-      options: { defaults: '0.4' },
+      options: {},
       observed: () => ({}),
       run: async (system, { nodes, ready }) => {
         const books = await Promise.all(nodes.map((node) => system.spawn(Book, undefined, { node })));

@@ -12,6 +12,6 @@ it('advances the clock and delays the timers of its own thread only', async () =
     times[name] = [now() - start, await timer.then(() => now() - start)];
   }
   const processes = { busy: main, idle: main };
-  await runProcesses({ name: 'cpu', defaults: '0.4', faults: false, processes, run() {} }, defaultChooser);
+  await runProcesses({ name: 'cpu', faults: false, processes, run() {} }, defaultChooser);
   expect(times).toEqual({ busy: [100, 100], idle: [0, 10] });
 });

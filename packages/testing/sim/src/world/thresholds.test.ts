@@ -9,10 +9,7 @@ async function readInSeeds<T>(variesThresholds: boolean, read: () => T): Promise
   const values: T[] = [];
   const run = async (): Promise<void> => void values.push(read());
   for (let seed = 0; seed < 20; seed++)
-    await runProcesses(
-      { name: 'read', defaults: '0.4', variesThresholds, processes: { a() {} }, run },
-      new RandomChooser(seed),
-    );
+    await runProcesses({ name: 'read', variesThresholds, processes: { a() {} }, run }, new RandomChooser(seed));
   return values;
 }
 

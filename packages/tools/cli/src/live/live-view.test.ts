@@ -22,7 +22,7 @@ const stream = (sink: Sink) => sink as NonNullable<LiveViewOptions['stream']>;
 
 describe('a live view', () => {
   it('on a terminal, shows one line per node below the heading and redraws it in place', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     const sink = new Sink(true);
     using view = new LiveView(system, { stream: stream(sink), heading: () => ['the heading', 'more'] });
     view.renew();
@@ -32,7 +32,7 @@ describe('a live view', () => {
   });
 
   it('writes one plain line if the stream is not a terminal', async () => {
-    await using system = await createSystem({ defaults: '0.4', nodes: 1 });
+    await using system = await createSystem({ nodes: 1 });
     const sink = new Sink(false);
     using view = new LiveView(system, { stream: stream(sink), heading: () => ['the heading', 'more'] });
     view.renew();

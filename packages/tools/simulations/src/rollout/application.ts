@@ -91,7 +91,7 @@ async function despiteFaults<T>(sleep: (ticks: number) => Promise<void>, step: (
 
 function systemOptionsOf({ hasRoster }: Run, name: string): Parameters<typeof createSystem>[0] {
   const cluster = !hasRoster && { cluster: nats({ servers: 'nats://127.0.0.1', name: 'rollout', process: name }) };
-  return { defaults: '0.4', nodes: 'inline', ...cluster };
+  return { nodes: 'inline', ...cluster };
 }
 
 function optionsOf({ engine, members, hasRoster }: Run, name: string): object {

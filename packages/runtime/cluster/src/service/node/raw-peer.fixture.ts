@@ -91,7 +91,6 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     abort: async () => {},
   };
   const system = await createSystem({
-    defaults: '0.4',
     cluster: { connect: async () => network },
     logger,
     handleSigterm: false,

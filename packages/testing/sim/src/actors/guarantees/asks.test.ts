@@ -14,7 +14,7 @@ const asking = (defect?: () => HostDefect): ActorSimulation =>
   defineActorSimulation({
     name: 'asking',
     nodes: 2,
-    options: { defaults: '0.4', restarts: 100 },
+    options: { restarts: 100 },
     faults: { processes: { pauses: false, slow: false } },
     run: async (system, world) => {
       journal.reset();
@@ -45,7 +45,7 @@ const overflowing = (rule: keyof typeof SLOW, handled: readonly number[], defect
   defineActorSimulation({
     name: `overflow-${rule}`,
     nodes: 2,
-    options: { defaults: '0.4' },
+    options: {},
     faults: { processes: { crashes: () => 0 } },
     run: async (system, world) => {
       journal.reset();

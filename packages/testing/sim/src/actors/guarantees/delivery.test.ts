@@ -17,7 +17,7 @@ interface Account {
 const delivery = defineActorSimulation<Account>({
   name: 'delivery',
   nodes: [1, 3],
-  options: { defaults: '0.4', restarts: 100 },
+  options: { restarts: 100 },
   observed: () => ({ system: undefined }),
   run: async (system, world) => {
     journal.reset();

@@ -30,7 +30,7 @@ function redelivering(redeliver: Redelivery, defect?: () => HostDefect): ActorSi
   return defineActorSimulation<Observed>({
     name: 'redelivering',
     nodes: [1, 3],
-    options: { defaults: '0.4', restarts: 100, redeliver, laneBytes: 400 },
+    options: { restarts: 100, redeliver, laneBytes: 400 },
     ...(defect === undefined ? {} : { defect }),
     observed: () => ({ system: undefined, crashes: 0 }),
     run: async (system, world) => {
@@ -135,7 +135,7 @@ describe('a restarted node', () => {
       defineActorSimulation<Observed>({
         name: 'poison',
         nodes: 1,
-        options: { defaults: '0.4', restarts: 100, redeliver: 'begun' },
+        options: { restarts: 100, redeliver: 'begun' },
         faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
         observed: () => ({ system: undefined, crashes: 0 }),
         run: async (system, world) => {
@@ -169,7 +169,7 @@ describe('a restarted node', () => {
       defineActorSimulation<{ failed: number }>({
         name: 'asks',
         nodes: 1,
-        options: { defaults: '0.4', restarts: 100, redeliver: 'begun' },
+        options: { restarts: 100, redeliver: 'begun' },
         faults: { processes: { crashes: () => 0, pauses: false, slow: false } },
         observed: () => ({ failed: 0 }),
         run: async (system, world) => {

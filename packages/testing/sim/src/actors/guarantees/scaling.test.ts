@@ -31,7 +31,7 @@ const accountedFor =
 const scaling = defineActorSimulation<Observed>({
   name: 'scaling',
   nodes: [1, 2],
-  options: { defaults: '0.4', restarts: 100, laneBytes: 1_024 },
+  options: { restarts: 100, laneBytes: 1_024 },
   safetyTicks: 8_000,
   observed: () => ({ system: undefined, isDone: false }),
   run: async (system, world) => {

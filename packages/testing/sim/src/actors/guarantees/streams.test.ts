@@ -11,7 +11,7 @@ const SEEDS = 20;
 const cancelling = defineActorSimulation({
   name: 'cancelled-readers',
   nodes: 2,
-  options: { defaults: '0.4' },
+  options: {},
   faults: { processes: { crashes: () => 0 } },
   observed: () => ({ summed: 0, cancelled: 0, open: [] as readonly string[] }),
   run: async (system, world) => {

@@ -28,7 +28,7 @@ const supervising = (definition: typeof OneForAll, nodes: readonly string[], int
     name: 'supervising',
     nodes: 2,
     faults: { processes: { crashes: () => 0 } },
-    options: { defaults: '0.4', restarts: 100, supervision: { intensity: 1_000, period: 1 } },
+    options: { restarts: 100, supervision: { intensity: 1_000, period: 1 } },
     run: async (system, world) => {
       journal.reset(() => world.now);
       await spawnOn(system, 'n1', definition, { nodes });

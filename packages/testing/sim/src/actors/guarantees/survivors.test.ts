@@ -23,7 +23,7 @@ const simulation: ActorSimulation<Observed> = defineActorSimulation({
   name: 'survivors',
   nodes: 2,
   faults: { processes: { crashes: () => 0 } },
-  options: { defaults: '0.4', restarts: 1_000 },
+  options: { restarts: 1_000 },
   observed: (): Observed => ({ expected: [], children: [] }),
   run: async (system, world: ActorWorld<Observed>) => {
     failingStarts.clear();

@@ -53,7 +53,7 @@ export class DurableModel implements Model<Durable> {
   async start({ now, sleep }: SimulatedProcess<Run>): Promise<Durable> {
     const run = this.#run;
     this.#origin = now() - run.world.now;
-    const system = await createSystem({ defaults: '0.4', nodes: run.pick('workers', ['inline', 'inline', 1, 2]) });
+    const system = await createSystem({ nodes: run.pick('workers', ['inline', 'inline', 1, 2]) });
     const all = this.#parts.map((part) => part.definitions);
     const definitions = { ...Object.assign({}, ...all), entities: all.flatMap(({ entities = [] }) => entities) };
     const source = this.#source;

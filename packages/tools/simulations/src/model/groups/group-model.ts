@@ -74,7 +74,6 @@ export class GroupModel implements Model<Member> {
 
   async start({ name }: SimulatedProcess<Run>): Promise<Member> {
     const system = await createSystem({
-      defaults: '0.4',
       nodes: this.#hasWorkers ? [{ name: 'n1', restarts: 20 }] : 'inline',
       ...(this.#isCluster && { cluster: nats({ servers: 'broker:4222', name: 'model', process: name }) }),
     });

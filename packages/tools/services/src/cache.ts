@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/cache`. */
-export * from '@troupe/cache';

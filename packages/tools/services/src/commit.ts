@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/commit/service`. */
-export * from '@troupe/commit/service';

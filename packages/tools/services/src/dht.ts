@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/dht/service`. */
-export * from '@troupe/dht/service';

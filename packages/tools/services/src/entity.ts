@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/entity`. */
-export * from '@troupe/entity';

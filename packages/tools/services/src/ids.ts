@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/ids`. */
-export * from '@troupe/ids';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/lock/service`. */
-export * from '@troupe/lock/service';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/membership/service`. */
-export * from '@troupe/membership/service';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/paxos/service`. */
-export * from '@troupe/paxos/service';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/pbft/service`. */
-export * from '@troupe/pbft/service';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/raft/client`. */
-export * from '@troupe/raft/client';

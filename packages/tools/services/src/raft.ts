@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/raft/service`. */
-export * from '@troupe/raft/service';

@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/saga/service`. */
-export * from '@troupe/saga/service';

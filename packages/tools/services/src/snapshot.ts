@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/snapshot/service`. */
-export * from '@troupe/snapshot/service';

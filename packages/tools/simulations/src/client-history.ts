@@ -1,2 +1,0 @@
-/** @deprecated Import `@troupe/sim/history`. */
-export * from '@troupe/sim/history';
