@@ -31,7 +31,6 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
     `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples, with their range. ` +
       'All cells of a row, and its ratios, come from one run. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
-      "Every Troupe system has `defaults: '0.4'`. " +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
       'The [benchmarks README](../benchmarks/README.md) describes the method and the peers.',
     ...(comparisons.length === 0 ? [] : ['## Ratios', '`npm run bench -- --headline`', ratiosSection(comparisons)]),

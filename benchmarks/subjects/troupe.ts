@@ -39,7 +39,7 @@ export const subjects: readonly Subject[] = [
   {
     name: 'troupe',
     ...installed,
-    note: "Troupe with `defaults: '0.4'`, including value checks, bounded mailboxes and supervision",
+    note: 'Troupe with its default options, including value checks, bounded mailboxes and supervision',
     suites: {
       local: local.inc,
       spawn: { ...spawn, ...start, 'stop-on-threads': stopOnThreads, 'first-reply': packedFirstReply },
