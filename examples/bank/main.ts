@@ -12,7 +12,7 @@ import { Journal } from './journal.ts';
 const TOTAL = 100_00;
 
 // Logging is off, because the event listener below prints the failures.
-await using system = await createSystem({ defaults: 'recommended', nodes: 2, logLevel: 'fatal' });
+await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
 const journal = await system.spawn(Journal, undefined, { node: 'n2', name: 'journal' });
 await journal.ask.record({ account: 'ann', amount: TOTAL });
 

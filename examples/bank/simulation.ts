@@ -23,7 +23,6 @@ interface Observed {
 
 export default defineActorSimulation<Observed>({
   name: 'bank',
-  options: { defaults: 'recommended' },
   nodes: 2,
   faults: { processes: { crashes: () => 1 } },
   observed: () => ({ refused: 0, done: 0, unknown: 0 }),

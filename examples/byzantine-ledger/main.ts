@@ -10,7 +10,7 @@ import { Ledger, LIAR, ledger, type Transfer } from './ledger.ts';
 
 const nodes = ['n1', 'n2', 'n3', 'n4'];
 const keys = pbft.generateKeys({ nodes });
-await using system = await createSystem({ defaults: 'recommended', nodes: 4, logLevel: 'error' });
+await using system = await createSystem({ nodes: 4, logLevel: 'error' });
 await using handle = await pbft.start(system, { machine: Ledger, nodes, keys, storage: 'memory' });
 
 handle.watch(({ node, indication }) => {

@@ -11,7 +11,6 @@ export async function check(): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-chat-'));
   await using first = await startServer(directory.path);
   const client = createClient<Api>({
-    defaults: 'recommended',
     url: `${first.url}api`,
     headers: { authorization: 'secret' },
     timeout: 120_000,

@@ -20,7 +20,7 @@ export async function serve(port: number, directory: string): Promise<void> {
     ['/chat.css', ['css', readFileSync(pathOf('chat.css'), 'utf8')]],
     ['/chat.js', ['javascript', script.outputFiles[0]?.text]],
   ]);
-  await using system = await createSystem({ defaults: 'recommended', nodes: 2, handleSigterm: false });
+  await using system = await createSystem({ nodes: 2, handleSigterm: false });
   await start(system, { entities: [Room], storage: { directory } });
   const gateway = createApi(system);
 

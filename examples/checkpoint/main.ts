@@ -30,7 +30,7 @@ async function checkpoint(system: System): Promise<number> {
 
 let bytes = 0;
 {
-  await using system = await createSystem({ defaults: 'recommended', nodes: 4 });
+  await using system = await createSystem({ nodes: 4 });
   await open(system);
   for (let taken = 0; taken < CHECKPOINTS; taken++) {
     await wait(20);
@@ -45,7 +45,7 @@ console.log(`It holds ${TOTAL.money} coins and 1 baton, with ${inFlight} message
 
 // A real deployment replaces account.ts, and needs no relocation.
 const restore = relocateSnapshot(saved, (url) => url.replace(/account\.ts$/, 'account-v2.ts'));
-await using system = await createSystem({ defaults: 'recommended', nodes: 4, restore });
+await using system = await createSystem({ nodes: 4, restore });
 await wait(50);
 assert.deepEqual(count(await system.snapshot()), TOTAL);
 const received = await Promise.all(

@@ -45,7 +45,7 @@ function simulationOf(counted: Count): ActorSimulation<Observed> {
   return {
     name: 'checkpoint',
     nodes: [1, 4],
-    options: { defaults: 'recommended', restarts: 100 },
+    options: { restarts: 100 },
     faults: { processes: { crashes: () => 1 } },
     observed: () => ({
       accounts: 0,

@@ -61,7 +61,6 @@ await Promise.all(['a', 'b', 'c'].map(launch));
 
 // This process runs no member. It attaches a client, as any process of the cluster can.
 await using system = await createSystem({
-  defaults: 'recommended',
   cluster: nats({ servers, name: 'example', process: 'client' }),
   logLevel: 'error',
 });

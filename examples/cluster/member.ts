@@ -11,7 +11,6 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: 'recommended',
   cluster: nats({ servers, name: 'example', process: name }),
   logLevel: 'error',
 });

@@ -28,7 +28,7 @@ const hello = (name: string): Buffer =>
 /** Each resolves once the fault has begun, with the answers of the other parties if there are any. */
 const FAULTS = {
   async equivocates() {
-    const system = await createSystem({ defaults: 'recommended', logLevel: 'error' });
+    const system = await createSystem({ logLevel: 'error' });
     await pbft.start(system, { machine: Ledger, roster, key, storage: { directory: 'data' } });
   },
   async 'stops reading'() {

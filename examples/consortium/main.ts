@@ -47,7 +47,7 @@ for (const name of PARTIES) {
 }
 await Promise.all([run('bank', 'equivocates'), ...HONEST.map((name) => run(name))]);
 
-await using system = await createSystem({ defaults: 'recommended', logLevel: 'error' });
+await using system = await createSystem({ logLevel: 'error' });
 let [handle, ada, bo] = await Promise.all([attach('auditor'), attach('ada'), attach('bo')]);
 const expected = owned.create();
 let transfers = 0;

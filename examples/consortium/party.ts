@@ -4,7 +4,7 @@ import * as pbft from 'troupe/pbft';
 import { Ledger } from './ledger.ts';
 
 const [name, backup] = process.argv.slice(2);
-const system = await createSystem({ defaults: 'recommended', logLevel: 'error' });
+const system = await createSystem({ logLevel: 'error' });
 await pbft.start(system, {
   machine: Ledger,
   roster: await pbft.readRoster('roster.json'),

@@ -20,7 +20,6 @@ export async function check(count: number): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-conversation-'));
   await using first = await startServer(directory.path, '0', MAIN);
   const { ask, follow } = createClient<Api>({
-    defaults: 'recommended',
     url: `${first.url}api`,
     timeout: 120_000,
   }).conversations('demo');

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { Conversation } from './conversation.ts';
 
 async function open() {
-  const system = testSystem({ defaults: 'recommended' });
+  const system = testSystem();
   await start(system, { entities: [Conversation], storage: 'memory' });
   const conversation = system.entity(Conversation, 'test');
   const texts = async (range = {}) => (await conversation.ask.page({ limit: 9, ...range })).map(({ text }) => text);

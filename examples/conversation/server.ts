@@ -43,7 +43,7 @@ const createApi = (system: System) =>
 
 /** Runs the service on loopback until SIGTERM or SIGINT. */
 export async function serve(port: number, directory: string): Promise<void> {
-  await using system = await createSystem({ defaults: 'recommended', nodes: 1, handleSigterm: false });
+  await using system = await createSystem({ nodes: 1, handleSigterm: false });
   await start(system, { entities: [Conversation], storage: { directory } });
   await using app = Fastify();
   using gateway = createApi(system);

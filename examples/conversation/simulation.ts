@@ -17,14 +17,13 @@ interface Observed {
 type World = ProcessWorld<{ server: System }, Observed>;
 
 async function main(): Promise<System> {
-  const system = await createSystem({ defaults: 'recommended', nodes: 1, askTimeout: 1_000 });
+  const system = await createSystem({ nodes: 1, askTimeout: 1_000 });
   await start(system, { entities: [Conversation], storage: { directory: './data' } });
   return system;
 }
 
 const simulation = defineProcessSimulation({
   name: 'conversation',
-  defaults: 'recommended',
   observed: (): Observed => ({ accepted: new Map(), history: undefined }),
   processes: { server: main },
   faults: {

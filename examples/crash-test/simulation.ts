@@ -6,7 +6,6 @@ const api: ProcessMain<unknown, unknown> = ({ load }) => load(new URL('./service
 
 export default defineProcessSimulation({
   name: 'crash-test',
-  defaults: 'recommended',
   processes: { db, api },
   faults: { broker: NO_BROKER_FAULTS },
   observed: () => ({ acknowledged: 0, deposits: 0, balance: 0 }),

@@ -5,7 +5,7 @@ import { createSystem } from 'troupe';
 import '../textbook/outlive-reader.ts';
 import { Greeter } from './greeter.ts';
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+await using system = await createSystem({ nodes: 2 });
 const greeter = await system.spawn(Greeter, 'Hello', { node: 'n2' });
 
 const answer = await greeter.ask.greet('world');

@@ -25,7 +25,7 @@ const never = new AbortController().signal;
 
 describe('the index of a folder', () => {
   it('equals the plain count although a node is killed halfway', async () => {
-    await using system = await createSystem({ defaults: 'recommended', nodes: 2, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
     let done = 0;
     let doneAtDeath = 0;
     const onProgress = ({ pieces }: Index) => {
@@ -64,7 +64,7 @@ describe('the index of a folder', () => {
   });
 
   it('rejects with the abort reason when it is interrupted', async () => {
-    await using system = await createSystem({ defaults: 'recommended', nodes: 1, logLevel: 'fatal' });
+    await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     const interruption = new AbortController();
     const onProgress = () => interruption.abort(new Error('enough'));
     await expect(

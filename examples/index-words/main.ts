@@ -37,7 +37,6 @@ async function main(args: readonly string[]): Promise<number> {
     const { signal } = interruption;
     // The timeline shows supervision events, so logging is off. Signals are handled above.
     await using system = await createSystem({
-      defaults: 'recommended',
       // A reader blocks its thread while it counts, which is not a hang.
       nodes: Array.from({ length: options.nodes }, (_, at) => ({ name: `n${at + 1}`, hangTimeout: PIECE_TIMEOUT })),
       logLevel: 'fatal',

@@ -49,8 +49,6 @@ export function makeReport(options: Options, index: Index, plain: PlainCount, se
     },
     supervision: {
       killed: options.kill ?? null,
-      /** @deprecated Use `readerStarts`. */
-      shardIncarnations: starts,
       readerStarts: starts,
       happenings: timeline.happenings,
       notKept: timeline.dropped,

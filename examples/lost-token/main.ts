@@ -14,7 +14,7 @@ import type { RingState, Token } from './ring.ts';
 
 const LOSSES = 5;
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 const members = { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } };
 const group = await spawnGroup(system, Member, { group: 'ring', members, options: { restTicks: ticks(2) } });
 const [first] = [...group.values()];

@@ -14,7 +14,6 @@ interface Observed {
 function counting(kind: 'count' | 'countByHand'): ActorSimulation<Observed> {
   return defineActorSimulation<Observed>({
     name: 'lost-update',
-    options: { defaults: 'recommended' },
     nodes: 2,
     observed: () => ({ inTheBook: 0 }),
     run: async (system, world) => {

@@ -25,7 +25,6 @@ const { servers, cluster, name, directory, backups } = JSON.parse(process.argv[2
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: 'recommended',
   cluster: nats({ servers, name: cluster, process: name, peerTimeout: 3_000, evictAfter: 3_000 }),
   logLevel: 'fatal',
 });

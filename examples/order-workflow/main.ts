@@ -36,7 +36,7 @@ assert.deepEqual(performed, {
 
 const actions: string[] = [];
 const Order = defineOrder(2, async (action) => void actions.push(action));
-await using system = testSystem({ defaults: 'recommended' });
+await using system = testSystem();
 const { workflows } = await start(system, { workflows: [Order], storage: 'memory' });
 await workflows.begin(Order, ['tea', 'milk'], { id: 'forgotten' });
 await system.advance(3 * DAY - 1);

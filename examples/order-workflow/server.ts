@@ -14,7 +14,7 @@ const Order = defineOrder(release, (action, key) => {
   );
 });
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 'inline', logLevel: 'warn' });
+await using system = await createSystem({ nodes: 'inline', logLevel: 'warn' });
 const { workflows } = await start(system, {
   workflows: [Order],
   storage: { directory: join(directory, 'workflows') },

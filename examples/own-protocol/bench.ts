@@ -16,7 +16,6 @@ const isLastWrite = (value: unknown, { counts, payload }: BenchmarkTotals): bool
   counts.some((count, caller) => value === textOf({ caller, count, payload }));
 
 export const abd = defineBenchmark({
-  defaults: 'recommended',
   operation: 'a write to the ABD register',
   setup: ({ system, nodes, storage }) => Register.start(system, { nodes, storage }),
   run: (register, operation) => register.request({ kind: 'write', value: textOf(operation) }),
@@ -24,7 +23,6 @@ export const abd = defineBenchmark({
 });
 
 export const raft = defineBenchmark({
-  defaults: 'recommended',
   operation: 'a put to one key of a Raft store',
   setup: async ({ system, nodes, storage }) =>
     new KeyValueStore(await start(system, { machine: Store, nodes, storage })),

@@ -14,7 +14,7 @@ await using folder = await mkdtempDisposable(join(tmpdir(), 'troupe-register-'))
 const nodes = ['n1', 'n2', 'n3'];
 
 {
-  await using system = await createSystem({ defaults: 'recommended', nodes: 3, logLevel: 'fatal' });
+  await using system = await createSystem({ nodes: 3, logLevel: 'fatal' });
   await using register = await Register.start(system, { nodes, storage: { directory: folder.path } });
   await register.request({ kind: 'write', value: 'red' }, { member: 'n1' });
   assert.equal((await register.request({ kind: 'read' }, { member: 'n2' })).value, 'red');
@@ -27,7 +27,7 @@ const nodes = ['n1', 'n2', 'n3'];
   console.log('n1 was killed, n3 wrote blue, and n1 read it after its restart');
 }
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 await using register = await Register.start(system, { nodes, storage: { directory: folder.path, create: false } });
 assert.equal((await register.request({ kind: 'read' })).value, 'blue');
 console.log('a new system read blue from the disk');

@@ -10,7 +10,6 @@ const directory = '/simulated-register';
 const simulation = defineActorSimulation({
   name: 'register service',
   nodes: 3,
-  options: { defaults: 'recommended' },
   observed: () => ({ reads: 0, unknown: 0, wrong: '' }),
   async run(system, { observed }) {
     const options = { nodes: ['n1', 'n2', 'n3'], storage: { directory } };

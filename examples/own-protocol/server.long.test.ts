@@ -31,7 +31,6 @@ it.skipIf(!hasNatsServer())('runs across three processes, of which one stays dow
   await Promise.all(['a', 'b', 'c'].map(launch));
   const cluster = nats({ servers, name: 'register', process: 'client' });
   await using system = await createSystem({
-    defaults: 'recommended',
     cluster,
     logLevel: 'fatal',
     handleSigterm: false,

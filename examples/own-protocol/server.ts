@@ -9,7 +9,6 @@ const [servers, name, directory] = process.argv.slice(2) as [string, string, str
 process.on('disconnect', () => process.exit());
 
 const system = await createSystem({
-  defaults: 'recommended',
   cluster: nats({ servers, name: 'register', process: name }),
   logLevel: 'error',
 });

@@ -10,7 +10,7 @@ import { PingPong } from './player.ts';
 
 type Player = RefOf<typeof PingPong>;
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+await using system = await createSystem({ nodes: 2 });
 const here = await system.spawn(PingPong, undefined, { node: 'n1', name: 'here' });
 const beside = await system.spawn(PingPong, undefined, { node: 'n1', name: 'beside' });
 const there = await system.spawn(PingPong, undefined, { node: 'n2', name: 'there' });

@@ -17,7 +17,7 @@ const OVERFLOW_ALLOWANCE = 4_096;
 /** The mailbox, the overflow allowance, the ring buffer, and some slack for messages in transit on either side. */
 const WAITING_MAX = CAPACITY + OVERFLOW_ALLOWANCE + RING_BYTES / ITEM_SIZE + 256;
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 2, ringBytes: RING_BYTES });
+await using system = await createSystem({ nodes: 2, ringBytes: RING_BYTES });
 const consumer = await system.spawn(Consumer, undefined, { node: 'n2' });
 const producer = await system.spawn(Producer, consumer, { node: 'n1' });
 

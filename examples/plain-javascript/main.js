@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { createSystem } from 'troupe';
 import { Counter } from './counter.js';
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 2, logLevel: 'fatal' });
+await using system = await createSystem({ nodes: 2, logLevel: 'fatal' });
 const counter = await system.spawn(Counter, 10, { node: 'n2' });
 
 counter.tell.add(5);

@@ -27,7 +27,6 @@ async function run(serves: boolean): Promise<void> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'troupe-playground-'));
   // The page shows the failures, so logging is off. A visitor may kill nodes more often than the default limit allows.
   await using system = await createSystem({
-    defaults: 'recommended',
     nodes: NODES.map((name) => ({ name, restarts: 1_000 })),
     trace: true,
     logLevel: 'fatal',

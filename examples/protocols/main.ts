@@ -22,7 +22,7 @@ import { TwoPhase } from './two-phase.ts';
 
 const nodes = ['n1', 'n2', 'n3'];
 const options = { nodes, storage: 'memory' } as const;
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 
 await using register = await Abd.start(system, options);
 await register.ask.write('blue', { member: 'n1' });

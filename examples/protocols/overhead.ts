@@ -17,6 +17,5 @@ async function start(...options: Parameters<typeof Register.start>): Promise<{ a
 
 export const core = defineBenchmark({
   ...benchmark({ name: Register.name, start }, REGISTER),
-  defaults: 'recommended',
 });
 export const layer = benchmark(Abd, REGISTER);

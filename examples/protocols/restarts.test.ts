@@ -15,7 +15,7 @@ it('the protocols that wait continue after a restart on threads', async () => {
   const nodes = ['n1', 'n2', 'n3'];
   const options = (name: string) => ({ nodes, storage: { directory: join(folder.path, name) } });
   for (const run of [1, 2]) {
-    await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+    await using system = await createSystem({ nodes: 3 });
     await using broadcast = await Bracha.start(system, options('bracha'));
     await broadcast.ask.add(run, { member: 'n2' });
     expect(await broadcast.ask.read(undefined, { member: 'n2' })).toEqual([1, 2].slice(0, run));

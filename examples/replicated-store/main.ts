@@ -34,7 +34,6 @@ await bootstrap({ name: 'Store', nodes: names, directory });
 
 // A hung thread is terminated after five seconds. Logging is off because this program prints the faults.
 await using system = await createSystem({
-  defaults: 'recommended',
   nodes: names.map((name) => ({ name, hangTimeout: 5_000 })),
   logLevel: 'fatal',
 });

@@ -50,7 +50,6 @@ async function stop(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> 
 
 await Promise.all(['a', 'b', 'c'].map((name) => launch(name, 1)));
 await using system = await createSystem({
-  defaults: 'recommended',
   nodes: 'inline',
   cluster: nats({ servers, name: 'example', process: 'client' }),
   logLevel: 'error',

@@ -6,7 +6,6 @@ const [release, servers, name, directory] = process.argv.slice(2) as [string, st
 const { Bank } = await (release === '1' ? import('./release-1.ts') : import('./release-2.ts'));
 
 const system = await createSystem({
-  defaults: 'recommended',
   nodes: 'inline',
   cluster: nats({ servers, name: 'example', process: name }),
   logLevel: 'error',

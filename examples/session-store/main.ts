@@ -14,7 +14,7 @@ const REPLICAS = 3;
 const BATCH = 50;
 
 // The log would only repeat that a node was killed.
-await using system = await createSystem({ defaults: 'recommended', nodes: 7, logLevel: 'fatal' });
+await using system = await createSystem({ nodes: 7, logLevel: 'fatal' });
 await using store = await start<Session>(system, {
   name: 'sessions',
   nodes: ['n1', 'n2', 'n3', 'n4', 'n5'],

@@ -29,7 +29,6 @@ process.once('SIGTERM', () => process.exit(143));
 const mail = new MailServer();
 // Logging is off because this program causes the failures, and reports them itself.
 await using system = await createSystem({
-  defaults: 'recommended',
   nodes: NODES,
   logLevel: 'fatal',
   handleSigterm: false,

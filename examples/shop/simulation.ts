@@ -34,7 +34,7 @@ type World = ProcessWorld<{ shop: Shop }, Observed>;
 
 function mainWith(rules: typeof RULES) {
   return async (): Promise<Shop> =>
-    await openShop(await createSystem({ defaults: 'recommended', nodes: NODES }), {
+    await openShop(await createSystem({ nodes: NODES }), {
       directory: './data',
       products: PRODUCTS,
       mailUrl: MAIL_URL,
@@ -48,7 +48,6 @@ function exited(reason: string): ProcessProperties<Observed>[string] {
 
 const simulation = defineProcessSimulation({
   name: 'shop',
-  defaults: 'recommended',
   observed: (): Observed => ({ carts: 0, statuses: new Map(), repeated: 0, books: undefined }),
   processes: { shop: mainWith(RULES) },
   // The shop has no broker and no peer.

@@ -18,7 +18,6 @@ import { Delivered, Station } from './station.ts';
 const NODES = ['n1', 'n2', 'n3'];
 
 await using system = await createSystem({
-  defaults: 'recommended',
   nodes: 3,
   clock: 'vector',
   trace: true,

@@ -13,7 +13,7 @@ import { Member } from './member.ts';
 
 const UNITS = 600;
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 const members = { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } };
 const group = await spawnGroup(system, Member, { group: 'workers', members, options: { unitTicks: ticks(2) } });
 const [first] = [...group.values()];

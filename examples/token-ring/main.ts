@@ -12,7 +12,7 @@ import { Visitor } from './visitor.ts';
 
 const VISITS = 200;
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 const members = { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } };
 const ring = await spawnGroup(system, Member, { group: 'ring', members, options: {} });
 const register = await system.spawn(Register, undefined, { node: 'main' });

@@ -19,7 +19,7 @@ export interface Findings {
 const COLUMNS = 80;
 
 /** The tour reports its own faults, so logging is off. It has nothing to drain on SIGTERM, and may run on a slow machine. */
-export const SYSTEM = { defaults: 'recommended', logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
+export const SYSTEM = { logLevel: 'fatal', handleSigterm: false, askTimeout: 60_000 } as const;
 
 export const format = (value: number): string => Math.round(value).toLocaleString('en');
 

@@ -26,7 +26,7 @@ export async function startService(options: { database: string; port: number; le
   migrate(options.database);
   const app = Fastify({ logger: { level: options.level } });
   // The server must close before the actors stop, so the program handles SIGTERM itself.
-  const system = await createSystem({ defaults: 'recommended', nodes: 2, logger: app.log, handleSigterm: false });
+  const system = await createSystem({ nodes: 2, logger: app.log, handleSigterm: false });
   const telemetry = await instrument(system, { tracing: new URL('./tracing.ts', import.meta.url) });
   const shards = await Promise.all(Array.from({ length: SHARDS }, () => system.spawn(Inventory, options.database)));
   const inventory = system.router(shards, { by: 'consistent-hash', key: ({ sku }: { sku: string }) => sku });

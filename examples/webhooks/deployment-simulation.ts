@@ -19,7 +19,6 @@ const RELEASES = { 1: release(first.start), 2: release(second.start) };
 
 export default defineProcessSimulation({
   name: 'webhooks-deployment',
-  defaults: 'recommended',
   observed: () => ({
     receiver: new Receiver(),
     accepted: [] as string[],

@@ -36,7 +36,6 @@ test.skipIf(!hasPostgres)(
 
     for (const [stop, store] of stores.entries()) {
       await using system = await createSystem({
-        defaults: 'recommended',
         nodes: 2,
         logLevel: 'fatal',
         askTimeout: 60_000,

@@ -6,7 +6,6 @@ import { startService } from './service.ts';
 
 const simulation = defineProcessSimulation({
   name: 'webhooks',
-  defaults: 'recommended',
   observed: () => ({ accepted: [] as string[], receiver: new Receiver() }),
   processes: { api: () => startService() },
   faults: { processes: { gapMax: 1_500, lengthMax: 1_000 }, broker: NO_BROKER_FAULTS },

@@ -13,7 +13,6 @@ const FIRST: Release = { version: 1, entities: [Subscription], workflows: [Verif
 export async function openStore(role: ClusterRole, logger: Logger, { version, ...definitions }: Release = FIRST) {
   const { DATA: directory = 'data', DATABASE_URL: connectionString, THREADS = '2' } = process.env;
   const system = await createSystem({
-    defaults: 'recommended',
     nodes: role === 'client' || THREADS === '0' ? 'inline' : Number(THREADS),
     logger,
     handleSigterm: false,

@@ -10,8 +10,8 @@ import { Delivery, Report, reportNightly } from './nightly.ts';
 import { followProgress, Migration } from './progress.ts';
 import { Subscription, subscribe } from './subscription.ts';
 
-// In production, use `await createSystem({ defaults: 'recommended' })` and `storage: { directory }`.
-await using system = testSystem({ defaults: 'recommended' });
+// In production, use `await createSystem()` and `storage: { directory }`.
+await using system = testSystem();
 const { workflows } = await start(system, {
   workflows: [Subscription, Approval, Import, Report, Delivery, Migration, Video, Agent],
   storage: 'memory',

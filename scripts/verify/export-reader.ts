@@ -34,9 +34,6 @@ export function entriesOf({ folder, manifest }: Package): [specifier: string, pa
   );
 }
 
-/** Whether an entry point is only for other packages, and carries no promise. */
-export const isInternal = (specifier: string): boolean => specifier.endsWith('/internal');
-
 /** Follows imports and re-exports to the declaration behind each exported name. */
 export class ExportReader {
   readonly #sources: ReadonlyMap<string, string>;

@@ -4,7 +4,7 @@ import { define, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 
-it('logs a run that a bug fails under the defaults of 0.3 (parkOnError)', async () => {
+it('logs a run that a bug fails under the stored rules of 0.3', async () => {
   const kit = await setUpUnder(
     '0.3',
     define(async (_flow, order) => order.items),
@@ -14,7 +14,7 @@ it('logs a run that a bug fails under the defaults of 0.3 (parkOnError)', async 
 });
 
 describe('an unread event that was sent with begin', () => {
-  async function setUpDigest(defaults: '0.3' | '0.4') {
+  async function setUpDigest(rules: '0.3' | '0.4') {
     const mailed: string[] = [];
     const Digest = define(
       async (flow, input: string) => {
@@ -27,7 +27,7 @@ describe('an unread event that was sent with begin', () => {
       'W',
       { concurrency: 1 },
     );
-    const kit = await setUpUnder(defaults, Digest);
+    const kit = await setUpUnder(rules, Digest);
     const send = (note: string, name = 'note') =>
       kit.settle(kit.workflows.send('W', 'r', name, note, { begin: { input: note[0] }, requestId: note.trim() }));
     return { kit, mailed, send };
@@ -62,8 +62,8 @@ describe('an unread event that was sent with begin', () => {
     ['0.3', 'completed'],
     ['0.4', 'cancelled'],
     ['0.4', 'terminated'],
-  ] as const)('is only reported under %s if the run is %s (unreadEventStartsRun)', async (defaults, status) => {
-    const { kit, send } = await setUpDigest(defaults);
+  ] as const)('is only reported under %s if the run is %s', async (rules, status) => {
+    const { kit, send } = await setUpDigest(rules);
     for (const note of ['one', 'two']) await send(note);
     await kit.restart();
     if (status === 'cancelled') await kit.workflows.cancel('W', 'r');
@@ -90,9 +90,9 @@ it.each([
   ['0.4', undefined],
 ] as const)(
   'under %s, an ended run is %s after a lowered retention has passed (retentionOfEndedRuns)',
-  async (defaults, status) => {
+  async (rules, status) => {
     const keptFor = (retention: number) => define(async () => {}, 'W', { retention });
-    const kit = await setUpUnder(defaults, keptFor(Infinity));
+    const kit = await setUpUnder(rules, keptFor(Infinity));
     await kit.begin();
     await kit.system.advance(2 * HOUR);
     await kit.restart(keptFor(3 * HOUR));

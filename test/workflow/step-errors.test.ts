@@ -54,7 +54,7 @@ it('runs a step again on retry, although its attempt returned after the timeout'
   expect(await kit.result()).toBe('whole');
 });
 
-describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under %s', (defaults) => {
+describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under %s', (rules) => {
   it.each<[string, number, (attempt: StepAttempt, workflows: Workflows) => Promise<unknown>]>([
     ['is not repeated', 1, async () => {}],
     ['is repeated if it has seen its signal', 2, async ({ signal }) => signal.throwIfAborted()],
@@ -75,7 +75,7 @@ describe.each(['0.3', '0.4'] as const)('a step that outlasts a failed save under
         );
       }),
     );
-    const kit = await setUpUnder(defaults, body);
+    const kit = await setUpUnder(rules, body);
     await kit.begin();
     kit.disk.failsSave = true;
     kit.workflows.send('W', 'r', 'note').catch(() => {});

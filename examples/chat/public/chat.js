@@ -7,7 +7,6 @@ const [title, status, list, form, author, text, link] = ids.map((id) => document
 const name = new URLSearchParams(location.search).get('room') || 'lobby';
 localStorage.secret ??= crypto.randomUUID();
 export const client = createClient({
-  defaults: 'recommended',
   url: '/api',
   headers: { authorization: localStorage.secret },
   timeout: 300_000,

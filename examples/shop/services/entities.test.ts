@@ -9,7 +9,7 @@ const order = (id: string) => ({ id, user: 'ann', sku: 'tea', quantity: 1, cents
 const fence = (token: number) => ({ key: 'user:ann', token });
 
 it('rejects a charge or an order that arrives after its compensation', async () => {
-  await using system = testSystem({ defaults: 'recommended' });
+  await using system = testSystem();
   await start(system, { entities: [Orders, Payment], storage: 'memory' });
   const [payment, orders] = [system.entity(Payment, '1'), system.entity(Orders, 'ann')];
   await Promise.all([payment.ask.refund(), orders.ask.cancel('1')]);
@@ -19,7 +19,7 @@ it('rejects a charge or an order that arrives after its compensation', async () 
 });
 
 it('accepts only a repeated order from a former holder of the lock', async () => {
-  await using system = testSystem({ defaults: 'recommended' });
+  await using system = testSystem();
   await start(system, { entities: [Orders], storage: 'memory' });
   const { ask } = system.entity(Orders, 'ann');
   await ask.create({ order: order('1'), fence: fence(1) });

@@ -103,18 +103,18 @@ export class Inboxes implements Workload {
     this.#fix = undefined;
     if (fate === 'fail') return run.expect('a failed retry', `${outcome}`.trim(), error.code ?? REQUESTED);
     if (fate === 'time out') return run.expect('a retry behind a slow handler', outcome, 'TROUPE_ASK_TIMEOUT');
-    if (fate === 'erase') return this.#expectErase(outcome, listed.length > 1 && harness.hasLatestDefaults);
+    if (fate === 'erase') return this.#expectErase(outcome, listed.length > 1);
     run.expect(method, [outcome, await entities[method](entity.definition, '', id)], [true, false]);
     this.#setAside.splice(index, 1);
     if (fate === 'succeed') this.#applied.push(index);
   }
 
   async #erase(): Promise<void> {
-    const { run, hasLatestDefaults } = this.#harness;
+    const { run } = this.#harness;
     for (const discardSetAside of run.several(3, () => run.deal('discardSetAside', [undefined, false, true]))) {
       const options = discardSetAside === undefined ? undefined : { discardSetAside };
       const outcome = await this.#entity.write('', (_state, ctx) => ctx.erase(options) ?? true);
-      this.#expectErase(outcome, this.#setAside.length > 0 && !(discardSetAside ?? !hasLatestDefaults));
+      this.#expectErase(outcome, this.#setAside.length > 0 && !discardSetAside);
     }
   }
 

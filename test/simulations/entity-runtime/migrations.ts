@@ -118,16 +118,15 @@ export class Migrations implements Workload {
   }
 
   async #use(entity: Entity): Promise<void> {
-    const { run, hasLatestDefaults } = this.#harness;
+    const { run } = this.#harness;
     const [{ key }, { version, convertsState, convertsItems }] = [entity, this.#deployed];
     const before = this.#stored(key);
     const expected = before.version < version && convertsState ? version : (this.#entity.saved(key)?.version ?? 0);
     const reply = await this.#entity.write(key, async (state, ctx) => {
-      const isDeferred = before.isOutdated && !hasLatestDefaults && !convertsItems;
       run.expect(
         'the state and whether it is outdated',
         [state.version, this.#stored(key).isOutdated],
-        [expected, isDeferred],
+        [expected, false],
       );
       const items = await ctx.items.range<Versioned | undefined>();
       const isCurrent = (item?: Versioned): boolean =>

@@ -207,12 +207,11 @@ export class RequestIds implements Workload {
     });
     await harness.sleep(3 * LAZY_SAVE);
     const stored = [...store.parts.values(), ...store.rows.values().map(({ bytes }) => bytes)];
-    if (harness.hasLatestDefaults)
-      run.expect(
-        'whether an erased reply is stored',
-        stored.some((bytes) => Buffer.from(bytes).includes('secret')),
-        false,
-      );
+    run.expect(
+      'whether an erased reply is stored',
+      stored.some((bytes) => Buffer.from(bytes).includes('secret')),
+      false,
+    );
   }
 
   #expire(): Promise<void> {
@@ -242,8 +241,7 @@ export class RequestIds implements Workload {
     const payload = [contents.bytes, run.pick('representation', this.#representations(contents))];
     const predicted = verb === 'send' && !this.#isDurable ? 'TROUPE_OPTION_INVALID' : this.#apply(verb, call, isEarly);
     const isRepeat = typeof predicted === 'object';
-    const isDiscarded =
-      isRepeat && (predicted.contents.bytes > REPLY_BYTES_MAX || (predicted.erased && harness.hasLatestDefaults));
+    const isDiscarded = isRepeat && (predicted.contents.bytes > REPLY_BYTES_MAX || predicted.erased);
     const mayBeDiscarded = isRepeat && this.#total.bytes - predicted.before.bytes > REPLY_BYTES_MAX;
     const expected = !isRepeat
       ? predicted
@@ -264,7 +262,7 @@ export class RequestIds implements Workload {
     const earlier = this.#remembered.get(key);
     if (earlier !== undefined) {
       if (earlier.release !== undefined || earlier.contents.value === contents.value) return earlier;
-      if (!earlier.erased) return this.#harness.hasLatestDefaults ? 'TROUPE_ENTITY_REQUEST_ID_CONFLICT' : earlier;
+      if (!earlier.erased) return 'TROUPE_ENTITY_REQUEST_ID_CONFLICT';
       if (earlier.erased === 'by this call' && this.#count === 0) return earlier;
     }
     if (isEarly) return 'TROUPE_ENTITY_OUT_OF_ORDER';

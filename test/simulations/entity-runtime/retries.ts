@@ -257,9 +257,8 @@ export class Retries implements Workload {
   }
 
   /** Runs a version without the handler for a while. */
-  async #rollBack(job: Job): Promise<string | undefined> {
+  async #rollBack(job: Job): Promise<undefined> {
     const [harness, entity] = [this.#harness, this.#entity];
-    const waits = job.isReminder || harness.hasLatestDefaults;
     entity.define({}, false);
     await harness.restart();
     await harness.sleep(job.latest + harness.run.pick('wait', [300, 9_000]) - harness.now());
@@ -267,13 +266,12 @@ export class Retries implements Workload {
     harness.run.expect(
       'whether health reports waiting work',
       parts.some(({ state }) => state !== 'ok'),
-      waits,
+      true,
     );
     await harness.entities.close();
     const { dueAt = 0, savedAt = 0 } = harness.store.rows.get(`Worker/${job.key}`) ?? {};
     entity.define({});
     await harness.open();
-    if (!waits) return 'TROUPE_UNKNOWN_HANDLER';
     harness.expectBetween('the delay of waiting work', dueAt - savedAt, SLACK, 60_000);
     harness.expectBetween('the time until its next attempt', dueAt - harness.now(), -SLACK, Infinity);
     [job.earliest, job.latest, job.isCounted] = [dueAt, dueAt, true];

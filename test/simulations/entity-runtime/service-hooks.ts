@@ -133,7 +133,7 @@ export class ServiceHooks implements Workload {
     const senders = (await entities.saved('Outsider', key, {}))?.record.extras?.marks?.map(([from]) =>
       from.includes('@'),
     );
-    const isRejected = store.storeId === undefined && harness.hasLatestDefaults;
+    const isRejected = store.storeId === undefined;
     run.expect(
       'the reply, and whether the mark names a store',
       [reply, senders],
@@ -233,7 +233,6 @@ export class ServiceHooks implements Workload {
     for (const code of status === 'revoked' ? [owner, other] : [other]) code.revoke(undefined);
     await harness.sleep(1);
     run.expect('the signal', owner.signal.aborted, status === 'revoked');
-    if (!harness.hasLatestDefaults) return;
     const [ref, payload] = [owner.entity(job.definition, ''), job.payload(() => {})];
     const verb = run.pick('verb', ['ask', 'tell']);
     const call = other.run(() => harness.sleep(1).then(() => ref[verb].write(payload)), null);

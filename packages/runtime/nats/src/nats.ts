@@ -27,7 +27,6 @@ export const CLUSTER_ERRORS: typeof COMMON_ERRORS & typeof NATS_ERRORS = { ...CO
  * import { nats } from 'troupe/nats';
  *
  * await using system = await createSystem({
- *   defaults: 'recommended',
  *   definitions: [Counter],
  *   cluster: nats({ servers: '127.0.0.1:4222', name: 'shop', process: 'a' }),
  * });

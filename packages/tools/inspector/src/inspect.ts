@@ -27,7 +27,7 @@ export interface Inspector extends URL, AsyncDisposable {
  * import { createSystem } from 'troupe';
  * import { inspect } from 'troupe/inspector';
  *
- * await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+ * await using system = await createSystem({ nodes: 2 });
  * console.log(`Open ${await inspect(system)}`);
  * ```
  */

@@ -50,7 +50,7 @@ const instrumented = new WeakSet<System>();
  * import { createSystem } from 'troupe';
  * import { instrument } from 'troupe/telemetry';
  *
- * await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+ * await using system = await createSystem({ nodes: 2 });
  * await using telemetry = await instrument(system);
  * console.log(await telemetry.prometheus());
  * ```

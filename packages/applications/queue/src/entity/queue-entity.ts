@@ -39,7 +39,6 @@ import {
 } from '../lanes/lookup.ts';
 import { type Admitted, admit, admitCommitted, findFullLane } from './admission.ts';
 import { hasMovedIntake, mustNotOvertake, takeIntake, takeMovedIntake } from './intake.ts';
-import type { SignedIds } from './legacy/signed-ids.ts';
 import { type Declaration, fireSchedule, listSchedules, type ScheduleInfo, schedule, unschedule } from './schedules.ts';
 import { settleStepIds } from './step-ids.ts';
 
@@ -86,7 +85,7 @@ const UNLISTED =
 const LIST_PAGE = threshold('queue.queue-entity.listPage', 128, [1, 2, 5]);
 
 export interface QueueProtocol {
-  add(messages: readonly NewMessage[]): Promise<Admitted | SignedIds>;
+  add(messages: readonly NewMessage[]): Promise<Admitted>;
   addCommitted(message: NewMessage): Promise<void>;
   /** Admits a page of the intake, in which this position exists. */
   intake(upTo: number): Promise<IntakeProgress>;

@@ -43,7 +43,7 @@ export interface ChangeOptions extends RequestOptions {
  * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_INVALID, TROUPE_DHT_DUPLICATE_MEMBER, TROUPE_NAME_TAKEN; on disk
  * also TROUPE_DHT_FOREIGN_DIRECTORY, TROUPE_DHT_WRONG_RING, TROUPE_GROUP_MISMATCH and TROUPE_STORAGE_…
  * @example
- * await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+ * await using system = await createSystem({ nodes: 3 });
  * await using store = await start<string>(system, { nodes: ['n1', 'n2', 'n3'] });
  * await store.put('greeting', 'hello');
  * console.log(await store.get('greeting'));

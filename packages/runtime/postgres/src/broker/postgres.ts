@@ -17,7 +17,7 @@ import { WORKER_MODULE } from './worker-network.ts';
  * import { postgres } from 'troupe/postgres';
  *
  * const connectionString = process.env['DATABASE_URL'];
- * await using system = await createSystem({ defaults: 'recommended', cluster: postgres({ connectionString, name: 'shop' }) });
+ * await using system = await createSystem({ cluster: postgres({ connectionString, name: 'shop' }) });
  * ```
  */
 export function postgres(options: PostgresClusterOptions): ClusterOption {

@@ -142,7 +142,7 @@ export function createSystem(
  * import { createSystem } from 'troupe';
  * import { Counter } from './counter.ts';
  *
- * await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+ * await using system = await createSystem({ nodes: 2 });
  * const counter = await system.spawn(Counter, 0);
  * counter.tell.add(1);
  * console.log(await counter.ask.get());

@@ -65,7 +65,7 @@ export interface SimulateReport {
   readonly shrunk: ShrunkRun | undefined;
   /** Whether `signal` aborted the simulation. */
   readonly isCut: boolean;
-  /** Set if clients ran and none of their operations succeeded. The simulation's `defaults` decide the severity. */
+  /** Set if clients ran and none of their operations succeeded. It is a failure in a simulation of processes. */
   readonly inconclusive?: 'warning' | 'failure';
 }
 

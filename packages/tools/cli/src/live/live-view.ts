@@ -32,7 +32,7 @@ const LOG_INTERVAL = 2_000;
  * import { createSystem } from 'troupe';
  * import { LiveView } from 'troupe/live';
  *
- * await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+ * await using system = await createSystem({ nodes: 2 });
  * using view = new LiveView(system);
  * view.log('started');
  * ```

@@ -2,7 +2,6 @@ import { defineBenchmark } from 'troupe/bench';
 import { Counter } from './counter.ts';
 
 export const adds = defineBenchmark({
-  defaults: 'recommended',
   operation: 'an ask to another thread',
   setup: ({ system }) => system.spawn(Counter),
   run: (counter) => counter.ask.add(1),

@@ -1,7 +1,7 @@
 import { createSystem } from 'troupe';
 import { Counter, Reader } from './counter.ts';
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 'auto' }); // a thread for each CPU core
+await using system = await createSystem({ nodes: 'auto' }); // a thread for each CPU core
 const counter = await system.spawn(Counter);
 
 await Promise.all(

@@ -5,7 +5,6 @@ import { Counter, Reader } from './counter.ts';
 
 export default defineActorSimulation({
   name: 'words',
-  options: { defaults: 'recommended' },
   nodes: 2,
   observed: () => ({ sent: 0, acknowledged: 0, counted: 0 }),
   async run(system, world) {

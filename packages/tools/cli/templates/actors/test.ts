@@ -4,7 +4,7 @@ import { testSystem } from 'troupe/testkit';
 import { Counter, Reader } from './counter.ts';
 
 test('a reader adds its words to the counter', async () => {
-  await using system = testSystem({ defaults: 'recommended' });
+  await using system = testSystem();
   const counter = await system.spawn(Counter);
   const reader = await system.spawn(Reader, counter);
 

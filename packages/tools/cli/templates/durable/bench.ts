@@ -3,7 +3,6 @@ import { start } from 'troupe/durable';
 import { Cart, shop } from './shop.ts';
 
 export const checkouts = defineBenchmark({
-  defaults: 'recommended',
   operation: 'a checkout that saves a cart and a job',
   async setup({ system, storage, concurrency }) {
     await start(system, { ...shop, storage });

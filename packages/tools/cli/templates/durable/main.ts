@@ -3,7 +3,7 @@ import { createSystem } from 'troupe';
 import { start } from 'troupe/durable';
 import { Cart, Receipts, shop } from './shop.ts';
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 2 });
+await using system = await createSystem({ nodes: 2 });
 await using app = await start(system, { ...shop, storage: { directory: 'data' } });
 
 const sent = Promise.withResolvers<void>();

@@ -7,11 +7,10 @@ import { Cart, Receipts, shop } from './shop.ts';
 
 export default defineProcessSimulation({
   name: 'shop',
-  defaults: 'recommended',
   observed: () => ({ orders: [] as string[], receipts: new Set<string>() }),
   processes: {
     async shop({ observed }) {
-      const system = await createSystem({ defaults: 'recommended' });
+      const system = await createSystem();
       const app = await start(system, { ...shop, storage: { directory: 'data' } });
       app.queues.consume(Receipts, ({ payload }) => void observed.receipts.add(payload.order));
       return async (requestId: string): Promise<string> => {

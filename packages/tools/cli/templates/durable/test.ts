@@ -5,7 +5,7 @@ import { start } from 'troupe/durable';
 import { Cart, Receipts, shop } from './shop.ts';
 
 test('a repeated checkout makes one order, with a receipt', async () => {
-  await using system = await createSystem({ defaults: 'recommended' });
+  await using system = await createSystem();
   await using app = await start(system, { ...shop, storage: 'memory' });
   const cart = system.entity(Cart, 'ann');
 

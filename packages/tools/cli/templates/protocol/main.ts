@@ -2,7 +2,7 @@
 import { createSystem } from 'troupe';
 import { Register } from './register.ts';
 
-await using system = await createSystem({ defaults: 'recommended', nodes: 3 });
+await using system = await createSystem({ nodes: 3 });
 await using register = await Register.start(system, { nodes: ['n1', 'n2', 'n3'], storage: { directory: 'data' } });
 
 const runs = Number(await register.ask.read()) + 1;

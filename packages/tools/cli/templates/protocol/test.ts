@@ -4,7 +4,7 @@ import { createSystem } from 'troupe';
 import { Register } from './register.ts';
 
 test('a member reads what another has written', async () => {
-  await using system = await createSystem({ defaults: 'recommended' });
+  await using system = await createSystem();
   await using register = await Register.start(system, {
     nodes: { a: 'main', b: 'main', c: 'main' },
     storage: 'memory',
