@@ -117,7 +117,7 @@ describe.skipIf(executablePath === undefined)(
       }
       await open('Record');
       await page.getByRole('button', { name: 'Record' }).click();
-      await page.frameLocator('iframe').getByRole('heading', { name: 'Recording' }).waitFor();
+      await page.frameLocator('iframe').getByRole('heading', { name: 'recording' }).waitFor();
     });
 
     it('pauses and resumes a queue', async () => {

@@ -18,6 +18,7 @@ describe('the server of the inspector', () => {
     expect(url.href).toMatch(/^http:\/\/127\.0\.0\.1:\d+\/\?token=[\w-]{43}$/);
     for (const path of ['/', '/api/overview', '/diagram?id=1', '/other', '/api/overview?token=', '/?token=wrong'])
       expect(await statusOf(url, path), path).toBe(401);
+    expect(await (await fetch(url.origin)).text()).toMatch(/^The token is missing or wrong/);
     expect(await statusOf(url, '/api/overview', { authorization: 'Bearer wrong' })).toBe(401);
     expect(await statusOf(url, `/api/overview${url.search}`)).toBe(200);
   });

@@ -65,6 +65,36 @@ describe('the actors', () => {
     await expect.poll(node, POLL).toMatchObject({ name: 'n1', crashes: 1, actors: 1, heap: expect.any(Number) });
   });
 
+  it('are found as the list and the log spell them', async () => {
+    const { system, get } = await inspected();
+    await system.spawn(Box, 0, { name: 'Orders' });
+    const unnamed = String(await system.spawn(Box, 0));
+    const found = async (search: string) => names(await get('actors', { search }));
+    for (const search of [unnamed, unnamed.replace('main/', '')]) expect(await found(search)).toEqual([undefined]);
+    for (const search of ['orders ', ' ORDERS', 'main/Orders', 'box orders'])
+      expect(await found(search)).toEqual(['Orders']);
+    expect(await found('main')).toEqual([]);
+  });
+
+  it('count their own restarts and those of their node', async () => {
+    const { system, get } = await inspected({}, { nodes: 1 });
+    const box = await system.spawn(Box, 0, { name: 'box', node: 'n1' });
+    const restarts = async () => (await get('actors', { search: 'box' })).rows[0]?.restarts;
+    for (const count of [2, 4]) {
+      await box.ask.fail('oops').catch(() => {});
+      await box.ask.touch('');
+      await system.kill('n1');
+      await expect.poll(restarts, POLL).toBe(count);
+    }
+  });
+
+  it('of one supervisor are paged to the last', async () => {
+    const { system, get } = await inspected();
+    for (let index = 0; index < 1_060; index++) await system.spawn(Box, 0, { name: `box-${index}` });
+    const page = await get('children', { node: 'main', id: '0', offset: '1050' });
+    expect([names(page).at(-1), page.hasMore]).toEqual(['box-1059', false]);
+  });
+
   it('of services never show their state', async () => {
     const { system, get } = await inspected({ state: true }, { nodes: 1 });
     const keys = pbft.generateKeys({ nodes: ['a', 'b', 'c', 'd'] });
@@ -108,7 +138,8 @@ describe('the protocols', () => {
       );
     const elected = 'follower,follower,leader';
     await expect.poll(roles, POLL).toEqual([elected, elected, 'backup,backup,backup,primary']);
-    const members = async () => (await get('groups', { search: 'RaftStore' })).groups[0].members;
+    expect(await get('groups', { search: 'PBFT ' })).toMatchObject({ total: 1 });
+    const members = async () => (await get('groups', { search: 'Raft' })).groups[0].members;
     const { id } = (await members()).find(({ role }: any) => role === 'follower');
     await post('transfer', { kind: 'raft', name: 'RaftStore', to: id });
     expect(await members()).toContainEqual(expect.objectContaining({ id, role: 'leader', node: 'main' }));

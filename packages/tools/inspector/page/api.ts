@@ -7,7 +7,10 @@ import { encode, readRoute } from './route.ts';
 const token = new URLSearchParams(location.search).get('token') ?? '';
 const TIMEOUT = 20_000;
 
-export const diagramUrl = (id: string): string => `diagram?${encode({ id, token })}`;
+export const diagramUrl = (id: string, theme: string): string => `diagram?${encode({ id, theme, token })}`;
+
+/** The subject of a request does not exist. */
+class NotFound extends Error {}
 
 /** Sends a request about the selected process, unless `params` names another. */
 export async function request<T>(method: 'GET' | 'POST', name: string, params: Params): Promise<T> {
@@ -20,11 +23,11 @@ export async function request<T>(method: 'GET' | 'POST', name: string, params: P
     // A proxy in front of a stopped program sends its own error page.
     throw new Error(`The program does not answer (HTTP ${response.status}).`);
   });
-  if (!response.ok) throw new Error(body.error);
+  if (!response.ok) throw new (response.status === 404 ? NotFound : Error)(body.error);
   return body;
 }
 
-/** The latest answer, and the error of the latest request if it failed. */
+/** The latest answer, unless its subject is gone, and the error of the latest request if it failed. */
 export interface Polled<T> {
   readonly data?: T | undefined;
   readonly error?: string;
@@ -41,7 +44,9 @@ export function usePoll<T>(name: string, params: Params, interval = 1_000, backo
       if (!document.hidden)
         await request<T>('GET', name, params).then(
           (data) => isActive && setPolled({ data }),
-          (error: Error) => isActive && setPolled(({ data }) => ({ data, error: error.message })),
+          (error: Error) =>
+            isActive &&
+            setPolled(({ data }) => ({ data: error instanceof NotFound ? undefined : data, error: error.message })),
         );
       const delay = Math.min(5_000, Math.max(interval, backoff * (performance.now() - begin)));
       if (isActive) timer = setTimeout(poll, delay);

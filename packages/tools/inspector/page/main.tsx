@@ -48,6 +48,7 @@ function App() {
   const { data: overview, error } = usePoll<Overview>('overview', { process: undefined }, 1_000, 0);
   const history = useMemo(() => new History(), []);
   useMemo(() => overview && history.add(overview), [overview]);
+  const [theme, setTheme] = useState(() => localStorage.getItem('theme') ?? 'auto');
   const [message, notify] = useState('');
   useEffect(() => {
     const timer = setTimeout(() => notify(''), 5_000);
@@ -81,7 +82,7 @@ function App() {
           <span role="status" aria-label="Connection">
             {overview && <Badge status={error === undefined ? healthOf(overview) : 'reconnecting'} />}
           </span>
-          <ThemeButton />
+          <ThemeButton theme={theme} setTheme={setTheme} />
         </div>
       </div>
       <main class={error === undefined ? '' : 'stale'}>
@@ -108,8 +109,8 @@ function App() {
           </Card>
         )}
         {overview && process && (
-          <Session.Provider value={{ access: process.access, notify }}>
-            <Boundary key={`${path} ${selected.name}`}>
+          <Session.Provider value={{ access: process.access, run: process.run, theme, notify }}>
+            <Boundary key={`${path} ${selected.name} ${process.run}`}>
               <View params={params} overview={overview} process={process} history={history} />
             </Boundary>
           </Session.Provider>
@@ -159,8 +160,7 @@ function healthOf({ processes }: Overview): string {
   return ['failed', 'not-ready', 'degraded'].find((state) => worst.includes(state)) ?? 'healthy';
 }
 
-function ThemeButton() {
-  const [theme, setTheme] = useState(() => localStorage.getItem('theme') ?? 'auto');
+function ThemeButton({ theme, setTheme }: { theme: string; setTheme: (theme: string) => void }) {
   useEffect(() => {
     document.documentElement.dataset['theme'] = theme;
     localStorage.setItem('theme', theme);

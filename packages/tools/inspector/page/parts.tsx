@@ -8,9 +8,11 @@ import { linkWith, update } from './route.ts';
 
 type Children = { readonly children?: ComponentChildren };
 
-/** What the selected process allows, and a function that shows a short message. */
+/** What the selected process allows, its run, the theme, and a function that shows a short message. */
 export const Session = createContext({
   access: { state: false, actions: false, trace: false } as ProcessOverview['access'],
+  run: '',
+  theme: 'auto',
   notify: (_message: string): void => {},
 });
 
@@ -18,7 +20,7 @@ const TONES = {
   good: 'ok up healthy completed active',
   lead: 'leader primary',
   busy: 'running awaiting waiting compensating joining leaving',
-  warn: 'degraded candidate pre-candidate view-change state-transfer paused restarting parked reconnecting not-answering no-leader',
+  warn: 'degraded candidate pre-candidate view-change state-transfer paused restarting stopping parked reconnecting not-answering no-leader',
   bad: 'failed down not-ready rejected terminated unreachable isolated',
 };
 
@@ -114,7 +116,17 @@ export function Search({ label, params }: { label: string; params: Params }) {
   }, [typed]);
   const value = typed ?? params['search'] ?? '';
   const onInput = (event: Event): void => setTyped((event.target as HTMLInputElement).value);
-  return <input type="search" aria-label={label} placeholder={label} maxLength={512} value={value} onInput={onInput} />;
+  return (
+    <input
+      type="search"
+      name="search"
+      aria-label={label}
+      placeholder={label}
+      maxLength={512}
+      value={value}
+      onInput={onInput}
+    />
+  );
 }
 
 /** A value and its label. The empty value removes the parameter. */
@@ -166,6 +178,7 @@ export function OffsetPager({ params, total }: { params: Params; total: number }
       <span>{`${offset + 1}–${end} of ${total.toLocaleString('en')}`}</span>
       {offset > 0 && <a href={linkWith({ offset: String(Math.max(0, offset - PAGE_SIZE)) })}>Previous</a>}
       {end < Math.min(total, 1_000) && <a href={linkWith({ offset: String(end) })}>Next</a>}
+      {end >= 1_000 && end < total && <span>Only the first 1,000 are listed.</span>}
     </footer>
   );
 }
@@ -234,22 +247,37 @@ interface ActionProps extends Children {
   readonly isAllowed?: boolean;
 }
 
+/** How long Confirm is disabled, in milliseconds. A double tap does not count its clicks, so it needs this delay. */
+const CONFIRM_DELAY = 500;
+
 export function Action({ name, params, done, isDestructive = false, isAllowed, children }: ActionProps) {
   const { access, notify } = useContext(Session);
-  const [phase, setPhase] = useState<'idle' | 'armed' | 'sent'>('idle');
+  const [phase, setPhase] = useState<'idle' | 'arming' | 'armed' | 'sent'>('idle');
+  useEffect(() => {
+    const timer = phase === 'arming' ? setTimeout(() => setPhase('armed'), CONFIRM_DELAY) : undefined;
+    return () => clearTimeout(timer);
+  }, [phase]);
   if (!(isAllowed ?? access.actions)) return null;
-  const onClick = async (): Promise<void> => {
-    if (phase === 'sent') return;
-    if (isDestructive && phase === 'idle') return setPhase('armed');
+  const onClick = async ({ detail: clicks }: MouseEvent): Promise<void> => {
+    // The second click of a double click can also land on a button that has just moved there.
+    if (phase === 'arming' || phase === 'sent' || clicks === 2) return;
+    if (isDestructive && phase === 'idle') return setPhase('arming');
     setPhase('sent');
     const sending = request('POST', name, params).then(() => done);
     notify(await sending.catch((error: Error) => error.message));
     setPhase('idle');
   };
-  const disarm = (): void => setPhase((now) => (now === 'armed' ? 'idle' : now));
   return (
-    <button type="button" class={phase} aria-busy={phase === 'sent'} onClick={onClick} onBlur={disarm}>
-      {phase === 'armed' ? 'Confirm' : children}
+    <button
+      type="button"
+      class={phase}
+      aria-busy={phase === 'sent'}
+      aria-disabled={phase === 'arming'}
+      onClick={onClick}
+      onKeyDown={(event) => event.repeat && event.key === 'Enter' && event.preventDefault()}
+      onBlur={() => setPhase((now) => (now === 'sent' ? now : 'idle'))}
+    >
+      {phase === 'arming' || phase === 'armed' ? 'Confirm' : children}
     </button>
   );
 }

@@ -56,6 +56,8 @@ export interface HealthRow {
 }
 
 export interface ProcessOverview {
+  /** Changes when the program restarts. Actor ids and terms are comparable only within one run. */
+  readonly run: string;
   /** A monotonic time in milliseconds, at which `nodes` were read. */
   readonly at: number;
   readonly access: { readonly state: boolean; readonly actions: boolean; readonly trace: boolean };
@@ -280,6 +282,8 @@ export interface FailedMessage extends WithValues {
 export interface Recording {
   /** Identifies the diagram. */
   readonly id: string;
+  readonly title: string;
   readonly events: number;
-  readonly omitted: number;
+  /** The nodes of which events are missing. */
+  readonly incomplete: readonly string[];
 }

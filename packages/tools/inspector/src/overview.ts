@@ -1,5 +1,6 @@
 /** Reads the health and the counters of a process. Between requests it only notes failures, and polls nothing. */
 
+import { randomBytes } from 'node:crypto';
 import { plainError, type System, type SystemEvent } from '@troupe/actors';
 import type { Incident, NodeSample, ProcessOverview } from './answers.ts';
 import { NodeLink } from './node/node-link.ts';
@@ -10,6 +11,7 @@ const TIMEOUT = 1_000;
 const LIMITS = { incidents: 30, health: 100, servicesOfKind: 100 } as const;
 
 export class OverviewReader implements Disposable {
+  readonly run: string = randomBytes(4).toString('hex');
   readonly #system: System;
   readonly #access: ProcessOverview['access'];
   readonly #unsubscribe: () => void;
@@ -45,6 +47,7 @@ export class OverviewReader implements Disposable {
     const isListed = ({ name }: NodeSample): boolean =>
       parts.some((part) => part.type === 'node' && part.name === name);
     return {
+      run: this.run,
       at,
       access: this.#access,
       // The health report leaves out the nodes that were removed.

@@ -34,6 +34,7 @@ import { OverviewReader } from './overview.ts';
 import { integer, oneOf, required, route } from './params.ts';
 import { cleanText, PAYLOAD_VALUES_MAX, preview, shown } from './preview.ts';
 import { recordTrace } from './recording.ts';
+import { matcher } from './search.ts';
 
 /** A request of the page. An action changes the system. */
 export interface Request {
@@ -181,7 +182,8 @@ export class ProcessSource implements AsyncDisposable {
   /** The parameter `node` names the node that started the service. */
   #askService<T>(name: string, params: Params): Promise<T> {
     const [id, after] = [params['id'], params['after']].map((text) => this.#aliases.resolve(text));
-    return this.#ask<T>(params['node'] ?? this.#system.kernel.name, name, { ...params, id, after });
+    const search = params['search']?.trimEnd();
+    return this.#ask<T>(params['node'] ?? this.#system.kernel.name, name, { ...params, id, after, search });
   }
 
   async #actors(params: Params): Promise<ActorList> {
@@ -199,7 +201,14 @@ export class ProcessSource implements AsyncDisposable {
     };
   }
 
+  /** A restarted program gives the same ids to other actors. */
+  #checkRun({ run }: Params): void {
+    if (run !== undefined && run !== this.#overview.run)
+      throw new RequestError(404, 'This actor belonged to an earlier run of the program.');
+  }
+
   async #children(params: Params): Promise<Children> {
+    this.#checkRun(params);
     const { rows, hasMore } = await this.#ask<Children>(required(params, 'node'), 'children', params);
     const remote = rows.filter(({ status }) => status === 'unknown');
     const lists = [...Map.groupBy(remote, ({ node }) => node)].map(([node, group]) =>
@@ -213,6 +222,7 @@ export class ProcessSource implements AsyncDisposable {
   }
 
   async #actor(params: Params): Promise<ActorDetail> {
+    this.#checkRun(params);
     const actor = await this.#ask<ActorDetail>(required(params, 'node'), 'actor', params);
     const { parent, node, id } = actor;
     // The state of a service's actor can hold keys and credentials. Only its supervisor's node knows who spawned it.
@@ -242,7 +252,7 @@ export class ProcessSource implements AsyncDisposable {
   }
 
   async #groups(params: Params): Promise<Groups> {
-    const { search = '' } = params;
+    const matches = matcher(params);
     const running = await this.#system.services({ timeout: 500 });
     const nodes = [...new Set(running.map(({ node }) => node))];
     const defined = (
@@ -250,7 +260,7 @@ export class ProcessSource implements AsyncDisposable {
     ).flat();
     const services = running.flatMap(({ kind, name, node }) => {
       const isDefined = defined.some((service) => service.kind === kind && service.name === name);
-      const isShown = (isDefined || CONSENSUS.includes(kind as never)) && `${kind} ${name}`.includes(search);
+      const isShown = (isDefined || CONSENSUS.includes(kind as never)) && matches(`${kind} ${name}`);
       return isShown ? { kind, name, node, protocol: isDefined ? DEFINED : kind } : [];
     });
     const groups = await Promise.all(services.slice(0, GROUPS_MAX).map((service) => this.#group(service)));

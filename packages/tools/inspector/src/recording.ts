@@ -1,59 +1,48 @@
 /** Captures a few seconds of a system's trace, and draws it as a space-time diagram. */
 
-import type { System, SystemTrace, TracedActor, TraceEvent } from '@troupe/actors';
-import { STATUS_POLL } from '@troupe/actors/internal';
+import type { System } from '@troupe/actors';
 import type { Params } from './answers.ts';
+import { type Capture, Collector } from './collector.ts';
 import { integer } from './params.ts';
+import { actorMatcher } from './search.ts';
 
-/** More would make the diagram unreadable, and drawing it would block the main node. */
-const EVENTS_MAX = 1_500;
 export const SECONDS_MAX = 10;
-
-export interface Capture extends SystemTrace {
-  readonly omitted: number;
-}
+/** The shortest time between two readings of the trace, in milliseconds. */
+const INTERVAL = 50;
+/** After a slow reading, the recording waits this many times as long, so that it does not block the main node. */
+const BACKOFF = 4;
 
 /**
- * Waits for `seconds`, and returns the last events of that time. `search` selects actors by name or definition.
+ * Collects events for `seconds`. `search` selects actors by name or definition.
  *
  * @throws (rejects) TROUPE_TRACE_OFF
  */
 export async function recordTrace(system: System, params: Params): Promise<Capture> {
-  const { host, timers, causality } = system.kernel;
-  const seconds = integer(params, 'seconds', 1, SECONDS_MAX);
-  const search = (params['search'] ?? '').toLowerCase();
-  const since = host.clock.now();
-  if (causality?.recorder !== undefined) await new Promise<void>((resolve) => timers.after(1_000 * seconds, resolve));
-  const trace = system.trace();
-  const matches = (actor: TracedActor | undefined): boolean =>
-    actor !== undefined && `${actor.type} ${actor.name ?? ''}`.toLowerCase().includes(search);
-  const recent = withoutPolls(trace.events).filter(({ at }) => at >= since);
-  // A reply names neither actor on its receiving node, so the events of a message are selected together.
-  const ids = new Set(
-    recent.flatMap(({ actor, message }) => (message && (matches(actor) || matches(message.target)) ? message.id : [])),
-  );
-  const isSelected = ({ actor, message }: TraceEvent): boolean =>
-    message === undefined ? actor === undefined || matches(actor) : ids.has(message.id);
-  const events = recent.filter(isSelected);
-  const lives = trace.lives.map((life) => ({ ...life, dropped: 0 }));
-  return { lives, events: events.slice(-EVENTS_MAX), omitted: Math.max(0, events.length - EVENTS_MAX) };
+  const { host, timers } = system.kernel;
+  const end = host.clock.now() + 1_000 * integer(params, 'seconds', 1, SECONDS_MAX);
+  const collector = new Collector(system.trace(), actorMatcher(params));
+  let delay = INTERVAL;
+  do {
+    const wait = Math.max(0, Math.min(delay, end - host.clock.now()));
+    await new Promise<void>((resolve) => timers.after(wait, resolve));
+    const begin = host.clock.now();
+    collector.add(system.trace());
+    delay = Math.max(INTERVAL, BACKOFF * (host.clock.now() - begin));
+  } while (host.clock.now() < end);
+  return collector.finish();
 }
 
-/** Removes the status requests to members, and the replies that their handlers send. */
-function withoutPolls(events: readonly TraceEvent[]): TraceEvent[] {
-  const polled = new Set<string>();
-  const ids = new Set<string | undefined>();
-  for (const { kind, node, label, message } of events) {
-    if (label === STATUS_POLL) polled.add(node);
-    else if (kind !== 'send') polled.delete(node);
-    if (message !== undefined && polled.has(node) && message.frame !== 'tell') ids.add(message.id);
-  }
-  return events.filter(({ message }) => !ids.has(message?.id));
+/** Says how much of the recorded time a capture shows. */
+export function titleOf({ events, omitted, incomplete }: Capture): string {
+  // A process of release 0.7 does not know whether it has lost events.
+  if (incomplete === undefined || incomplete.length > 0) return 'An incomplete recording';
+  if (omitted === 0) return 'The whole recording';
+  return `The last ${Math.max(1, Math.floor((100 * events.length) / (events.length + omitted)))}% of the recording`;
 }
 
 /** Returns a self-contained HTML page. */
 export async function drawCapture(capture: Capture, lanes: 'nodes' | 'actors'): Promise<string> {
   // The simulator is large, and only this view needs it.
   const { drawAsHtml, liveStory } = await import('@troupe/sim');
-  return drawAsHtml(liveStory(capture, { lanes, title: 'Recording' }));
+  return drawAsHtml(liveStory(capture, { lanes, title: titleOf(capture) }));
 }

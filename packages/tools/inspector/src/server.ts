@@ -8,16 +8,17 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { System } from '@troupe/actors';
 import type { Group, Groups, Member, MemberDetail, Overview, Params, ProcessOverview, Recording } from './answers.ts';
 import type { ClusterLink } from './cluster-link.ts';
+import type { Capture } from './collector.ts';
 import { describeFailure, fromReply, RequestError, toReply } from './errors.ts';
 import { checkRequest, type Guards } from './guards.ts';
 import { loadPage } from './page-assets.ts';
 import { oneOf } from './params.ts';
 import { type ProcessSource, readOnly } from './process-source.ts';
-import { type Capture, drawCapture, SECONDS_MAX } from './recording.ts';
+import { drawCapture, SECONDS_MAX, titleOf } from './recording.ts';
 
 interface Response {
   readonly status: number;
-  readonly type: 'text/html' | 'application/json';
+  readonly type: 'text/html' | 'text/plain' | 'application/json';
   readonly body: string;
   readonly policy?: string;
 }
@@ -60,7 +61,7 @@ export class InspectorServer {
   /** Never rejects. */
   async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { status, type, body, policy } = await this.#respond(request).catch((error: unknown) =>
-      json(() => Promise.reject(error)),
+      request.url?.startsWith('/api/') ? json(() => Promise.reject(error)) : errorPage(error),
     );
     const headers = { 'content-type': `${type}; charset=utf-8`, 'content-security-policy': policy ?? POLICY };
     response.writeHead(status, { ...HEADERS, ...headers }).end(body);
@@ -75,7 +76,7 @@ export class InspectorServer {
     if (isAction && !this.#parts.allowsActions) throw readOnly();
     if (pathname === '/') return (this.#page ??= await pageResponse());
     const diagram = pathname === '/diagram' ? this.#diagrams.get(params['id'] ?? '') : undefined;
-    if (diagram !== undefined) return { status: 200, type: 'text/html', body: diagram, policy: DIAGRAM_POLICY };
+    if (diagram !== undefined) return diagramResponse(diagram, params);
     if (name === undefined) throw new RequestError(404, 'There is no such page.');
     if (this.#inFlight >= IN_FLIGHT_MAX) throw new RequestError(429, 'Too many requests are in flight.');
     this.#inFlight++;
@@ -136,13 +137,26 @@ export class InspectorServer {
     const id = randomUUID();
     this.#diagrams.set(id, await drawCapture(capture, lanes));
     for (const old of [...this.#diagrams.keys()].slice(0, -DIAGRAMS_KEPT)) this.#diagrams.delete(old);
-    return { id, events: capture.events.length, omitted: capture.omitted };
+    return { id, title: titleOf(capture), events: capture.events.length, incomplete: capture.incomplete ?? [] };
   }
 }
 
 async function json(answer: () => Promise<unknown>): Promise<Response> {
   const [status, body] = await toReply(answer);
   return { status, type: 'application/json', body };
+}
+
+function errorPage(error: unknown): Response {
+  const [status, body] = describeFailure(error);
+  return { status, type: 'text/plain', body };
+}
+
+/** A sandboxed frame does not inherit the theme that was chosen on the page. */
+function diagramResponse(diagram: string, params: Params): Response {
+  const theme = oneOf(params, 'theme', ['auto', 'light', 'dark']);
+  const body =
+    theme === 'auto' ? diagram : diagram.replace('</head>', `<style>:root { color-scheme: ${theme}; }</style></head>`);
+  return { status: 200, type: 'text/html', body, policy: DIAGRAM_POLICY };
 }
 
 /** The script and the style are inline, and the policy allows them by hash. The page loads nothing else. */

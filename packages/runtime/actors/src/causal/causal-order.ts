@@ -35,6 +35,7 @@ class Queue {
   }
 }
 
+/** Merges the histories of incarnations into causal order. */
 export function causalOrder(lives: readonly IncarnationEvents[]): TraceEvent[] {
   const queues = lives.map((life) => new Queue(life));
   /** For each message whose send was recorded, whether the send has been merged yet. */

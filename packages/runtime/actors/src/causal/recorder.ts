@@ -16,6 +16,7 @@ import { CODES, TraceWriter } from './trace-writer.ts';
 const { start, send, receive, begin, end, timer } = CODES;
 
 export class Recorder {
+  finishing: Cell | undefined = undefined;
   private readonly kernel: Kernel;
   private readonly clock: NodeClock;
   private readonly writer: TraceWriter;
@@ -68,7 +69,7 @@ export class Recorder {
   ): void {
     const { writer, kernel } = this;
     const isMarker = isMarkerFrame(type, target);
-    const sender = kernel.current.cell();
+    const sender = this.finishing ?? kernel.current.cell();
     if (type === FrameType.Tell && !isMarker && this.joins(send, kind, node, sender, target, lamport, lamport)) return;
     this.begin(send, lamport, times);
     writer.message(isMarker ? FrameType.Control : type, kernel.index, lamport);

@@ -45,6 +45,8 @@ export interface Downtime {
 export interface SpaceTime {
   /** The node names, from left to right. */
   readonly lanes: readonly string[];
+  /** The number of further nodes, which have no lane because of `LANES_MAX`. */
+  readonly lanesLeftOut: number;
   readonly rows: number;
   readonly moments: readonly Moment[];
   readonly arrows: readonly Arrow[];
@@ -84,7 +86,8 @@ export function layOut(
   const telling = trace.filter(isVisible);
   const idle = idleIn(telling);
   const told = telling.filter(({ node }) => node === undefined || !idle.has(node));
-  const lanes = lanesOf(told);
+  const names = lanesOf(told);
+  const lanes = names.slice(0, LANES_MAX);
   const laneOf = new Map(lanes.map((name, lane) => [name, lane]));
   const clocks = vectorClocks(told, laneOf);
   const history = new StateHistory();
@@ -103,6 +106,7 @@ export function layOut(
   const arrows = arrowsOf(moments, laneOf, arrivedOf(told));
   return {
     lanes,
+    lanesLeftOut: names.length - lanes.length,
     rows: row + 1,
     moments,
     arrows: arrows.slice(-ARROWS_MAX),
@@ -147,7 +151,7 @@ function lanesOf(events: readonly TracedEvent[]): string[] {
     for (const { to } of sent) names.add(to);
   }
   const order = new Intl.Collator('en', { numeric: true });
-  return [...names].sort((a, b) => order.compare(a, b) || (a < b ? -1 : 1)).slice(0, LANES_MAX);
+  return [...names].sort((a, b) => order.compare(a, b) || (a < b ? -1 : 1));
 }
 
 type OpenArrow = { -readonly [K in keyof Arrow]: Arrow[K] };

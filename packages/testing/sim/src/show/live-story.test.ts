@@ -1,6 +1,7 @@
 import type { SystemTrace, TraceEvent } from '@troupe/actors';
 import { describe, expect, it } from 'vitest';
 import { liveStory } from './live-story.ts';
+import { drawAsHtml } from './page.ts';
 import { drawForTerminal } from './terminal.ts';
 
 const counter = { type: 'Counter', id: 3 };
@@ -13,7 +14,7 @@ function traceOf(nodes: readonly string[], events: readonly Partial<TraceEvent>[
       kind: 'send',
       node: 'n1',
       life: 1,
-      at: 1_000 + index,
+      at: 1_000 + index / 10,
       lamport: index,
       text: '',
       ...event,
@@ -38,7 +39,7 @@ describe('liveStory', () => {
     expect(unit).toBe('ms');
     expect(events).toMatchObject([
       { node: 'n1', at: 0, text: 'asker: go', sent: [{ to: 'n2', text: 'tell add to Counter#3', id: 0 }] },
-      { node: 'n2', at: 3, kind: 'deliver', text: 'tell add to Counter#3', received: 0, from: 'n1' },
+      { node: 'n2', at: 0.3, kind: 'deliver', text: 'tell add to Counter#3', received: 0, from: 'n1' },
     ]);
     expect(events[1]?.told).toEqual(['Counter#3 fails: add: it broke']);
   });
@@ -67,6 +68,34 @@ describe('liveStory', () => {
       ['Counter#3: add', 0],
       ['asker: sends', 1],
     ]);
+  });
+
+  it.each([undefined, asker])('keeps the time of each send by %j', (actor) => {
+    const sends = [0, 200, 400].map((at) => ({
+      at,
+      peer: 'n2',
+      message: { ...add, id: `n1/${at}` },
+      ...(actor && { actor }),
+    }));
+    const { events } = liveStory(traceOf(['n1', 'n2'], sends));
+    expect(events.map(({ at, sent }) => `${sent.length} at ${at}`)).toEqual(['1 at 0', '1 at 200', '1 at 400']);
+  });
+
+  it.each([
+    [undefined, 'n1'],
+    [asker, 'n1/asker'],
+  ])('ends a reply to %j on the lane %s', (actor, lane) => {
+    const message = { id: 'n2/1', frame: 'reply' } as const;
+    const trace = traceOf(
+      ['n1', 'n2'],
+      [
+        { node: 'n2', actor: counter, peer: 'n1', message },
+        { kind: 'receive', peer: 'n2', message, ...(actor && { actor }) },
+      ],
+    );
+    const story = liveStory(trace, { lanes: 'actors' });
+    expect(story.events).toMatchObject([{ sent: [{ id: 0, to: lane }] }, { node: lane, received: 0 }]);
+    expect(drawAsHtml(story)).toContain('2 lanes · 2 events · 1 message');
   });
 
   it('omits housekeeping messages by default', () => {

@@ -2,8 +2,8 @@
  * Converts the trace of a live system into diagram data.
  *
  * A row is one uninterrupted piece of work on a node, such as receiving a message, running its handler and sending
- * messages. An event joins the previous row only if nothing else happened on the node in between, so rows imply no
- * ordering that was not recorded. A message whose send or receipt is missing from the trace is drawn with an open end.
+ * messages. An event joins the previous row only if it follows immediately, so rows imply no ordering or
+ * time that was not recorded. A message whose send or receipt is missing from the trace is drawn with an open end.
  */
 import type { SystemTrace, TracedActor, TracedMessage, TraceEvent } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
@@ -31,9 +31,13 @@ export interface LiveStoryOptions {
 /** The control messages that are shown even without `housekeeping`. */
 const SHOWN_CONTROL: ReadonlySet<string> = new Set(['start', 'spawn', 'stop', 'exit', 'down']);
 
+/** A row has one time, so an event that is this much later begins another, in milliseconds. */
+const ROW_DURATION_MAX = 1;
+
 /** A row that later events may still join. */
 interface Row {
   readonly draft: Draft;
+  readonly at: number;
   /** The `actorKey` of the actor whose handler runs in this row, if known yet. */
   actor: string | undefined;
   message: string | undefined;
@@ -57,7 +61,7 @@ export function liveStory(trace: SystemTrace, options: LiveStoryOptions = {}): S
   const title = options.title ?? `A system of ${nodes.size} node${nodes.size === 1 ? '' : 's'}`;
   const writer = new DiagramWriter(trace, lanes === 'actors', options.housekeeping === true);
   for (const event of trace.events) writer.take(event);
-  return { title, unit: 'ms', events: writer.events };
+  return { title, unit: 'ms', events: writer.events, ...(lanes === 'actors' && { lanes }) };
 }
 
 class DiagramWriter {
@@ -68,6 +72,8 @@ class DiagramWriter {
   readonly #leftOut: number;
   /** Send events, by message id. */
   readonly #sendings = new Map<string, TraceEvent>();
+  /** The events at which arrows end in an actor's lane, by message id. */
+  readonly #arrivals = new Map<string, TraceEvent>();
   /** The labels of the messages to protocol members, by message id. Only the receiver records them. */
   readonly #labels = new Map<string, string>();
   /** Maps message ids to the numeric ids that diagrams use. */
@@ -82,6 +88,7 @@ class DiagramWriter {
     this.#leftOut = lives.reduce((sum, { dropped }) => sum + dropped, 0);
     for (const event of events)
       if (event.kind === 'send' && event.message !== undefined) this.#sendings.set(event.message.id, event);
+    for (const event of events) if (event.message && isArrival(event)) this.#arrivals.set(event.message.id, event);
     for (const { message, label } of events) if (message && label) this.#labels.set(message.id, label);
   }
 
@@ -140,12 +147,12 @@ class DiagramWriter {
     if (message === undefined || peer === undefined || !this.#isShown(message, event.text)) return;
     // Node lanes show only messages between different nodes.
     if (!this.#byActor && peer === node) return;
-    const to = this.#byActor && message.target !== undefined ? laneOfActor(peer, message.target) : peer;
+    const to = this.#lane(this.#arrivals.get(message.id) ?? { node: peer, actor: message.target });
     const text = `${this.#labels.get(message.id) ?? wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
-    const sent: TracedSend = { id: this.#number(message.id), to: nodeId(to), text, fate: 'sent' };
+    const sent: TracedSend = { id: this.#number(message.id), to, text, fate: 'sent' };
     const key = actorKey(event);
     const isOfThis = key === undefined ? row?.isAside === true : row?.actor === key;
-    if (row !== undefined && !row.hasEnded && isOfThis && this.#isLast(event, row)) row.draft.sent.push(sent);
+    if (row !== undefined && !row.hasEnded && isOfThis && this.#canJoin(event, row)) row.draft.sent.push(sent);
     else {
       const begun = this.#newRow(event, { kind: 'other', text: `${this.#who(event)}sends` });
       begun.draft.sent.push(sent);
@@ -155,13 +162,12 @@ class DiagramWriter {
   }
 
   #receive(event: TraceEvent): void {
-    const { message, peer, actor } = event;
+    const { message, peer } = event;
     if (message === undefined) return;
     const sending = this.#sendings.get(message.id);
     const text = sending?.text ?? event.text;
     if (!this.#isShown(message, text)) return;
-    // An actor lane shows a message when its handler starts, and a reply when it arrives.
-    if (this.#byActor && (message.frame === 'tell' || message.frame === 'ask' || actor === undefined)) return;
+    if (this.#byActor && !isArrival(event)) return;
     const row = this.#newRow(event, {
       kind: 'deliver',
       text: `${this.#labels.get(message.id) ?? wordsOf(message, text)}${targetOf(sending?.message ?? message)}`,
@@ -174,7 +180,7 @@ class DiagramWriter {
   #begin(event: TraceEvent, row: Row | undefined): void {
     const { message, label: text = event.text } = event;
     const key = actorKey(event);
-    if (row !== undefined && !row.hasEnded && this.#isLast(event, row)) {
+    if (row !== undefined && !row.hasEnded && this.#canJoin(event, row)) {
       const isNext = row.message !== undefined && row.message === message?.id;
       // A timer's message to its own actor joins the timer's row.
       const isTimers = row.draft.kind === 'timeout' && row.actor === key && !this.#byActor;
@@ -193,7 +199,7 @@ class DiagramWriter {
   }
 
   #end(event: TraceEvent, row: Row | undefined): void {
-    if (row !== undefined && row.actor === actorKey(event) && this.#isLast(event, row)) row.hasEnded = true;
+    if (row !== undefined && row.actor === actorKey(event) && this.#canJoin(event, row)) row.hasEnded = true;
     else this.#newRow(event, { kind: 'other', text: `${this.#who(event)}${event.text} finished` }).hasEnded = true;
   }
 
@@ -201,7 +207,7 @@ class DiagramWriter {
     const { kind, text } = event;
     const words = { spawn: 'starts', stop: 'stops', fail: 'fails', restart: 'restarts' }[kind as 'spawn'];
     const told = `${labelOf(event.actor)} ${words}${text === '' ? '' : `: ${text}`}`;
-    if (row !== undefined && !row.hasEnded && this.#isLast(event, row)) row.draft.told.push(told);
+    if (row !== undefined && !row.hasEnded && this.#canJoin(event, row)) row.draft.told.push(told);
     else this.#newRow(event, { kind: 'other', text: told });
   }
 
@@ -215,17 +221,17 @@ class DiagramWriter {
       told: [],
     };
     this.events.push(draft);
-    const row: Row = { draft, actor: undefined, message: undefined, isAside: false, hasEnded: false };
+    const row: Row = { draft, at: event.at, actor: undefined, message: undefined, isAside: false, hasEnded: false };
     this.#rows.set(processOf(event), row);
     return row;
   }
 
-  /** Returns whether the event is in the row's lane. The row is already known to be the node's last. */
-  #isLast(event: TraceEvent, row: Row): boolean {
-    return row.draft.node === this.#lane(event);
+  /** Returns whether the event has the row's lane and time. The row is already known to be the node's last. */
+  #canJoin(event: TraceEvent, row: Row): boolean {
+    return row.draft.node === this.#lane(event) && event.at - row.at < ROW_DURATION_MAX;
   }
 
-  #lane({ node, actor }: TraceEvent): NodeId {
+  #lane({ node, actor }: { readonly node: string; readonly actor?: TracedActor | undefined }): NodeId {
     return nodeId(this.#byActor && actor !== undefined ? laneOfActor(node, actor) : node);
   }
 
@@ -253,6 +259,9 @@ class DiagramWriter {
   }
 }
 
+/** An actor's lane shows a tell or an ask when its handler starts, and any other message when it is received. */
+const isArrival = ({ kind, message }: TraceEvent): boolean =>
+  kind === (message?.frame === 'tell' || message?.frame === 'ask' ? 'begin' : 'receive');
 const processOf = ({ node, life }: TraceEvent): string => `${node}#${life}`;
 const actorKey = ({ actor }: TraceEvent): string | undefined => (actor === undefined ? undefined : String(actor.id));
 const labelOf = (actor: TracedActor | undefined): string =>

@@ -39,6 +39,7 @@ export function drawAsHtml(story: Story, options: PageOptions = {}): string {
   const full = layOutFor(story, options);
   const brief = briefOf(story);
   const diagram = brief === undefined ? full : layOutFor(brief, options);
+  const lane = story.lanes === 'actors' ? 'lane' : 'node';
   const hash = createHash('sha256').update(PAGE_SCRIPT).digest('base64');
   const policy = `default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-${hash}'; base-uri 'none'; form-action 'none'`;
   return `<!doctype html>
@@ -53,7 +54,7 @@ export function drawAsHtml(story: Story, options: PageOptions = {}): string {
 <body>
 <header>
 <h1>${escapeMarkup(story.title)}</h1>
-<p class="counts">${countsOf(diagram)}</p>
+<p class="counts">${countsOf(diagram, lane)}</p>
 ${brief === undefined ? '' : `<p class="counts"><label><input type="checkbox" id="all" autocomplete="off"> Show all ${full.moments.length} events, with disk writes and timers</label></p>`}
 ${verdictOf(story)}
 ${story.command === undefined ? '' : `<code class="command">${escapeMarkup(story.command)}</code>`}
@@ -61,13 +62,14 @@ ${diagram.leftOut === 0 ? '' : `<p class="left-out">… ${diagram.leftOut} earli
 ${diagram.leftOutAfter === 0 ? '' : `<p class="left-out">… ${diagram.leftOutAfter} later events omitted.</p>`}
 ${diagram.repeats === 0 ? '' : `<p class="left-out">… ${diagram.repeats} repeated events omitted.</p>`}
 ${diagram.arrowsLeftOut === 0 ? '' : `<p class="left-out">… ${diagram.arrowsLeftOut} earlier messages omitted.</p>`}
-${diagram.idle === 0 ? '' : `<p class="left-out">… ${diagram.idle} idle nodes omitted.</p>`}
+${diagram.idle === 0 ? '' : `<p class="left-out">… ${diagram.idle} idle ${lane}s omitted.</p>`}
+${diagram.lanesLeftOut === 0 ? '' : `<p class="left-out">… ${plural(diagram.lanesLeftOut, lane)} omitted, with their messages.</p>`}
 </header>
 <main>
 <div class="scroll">${sheetOf(diagram, story)}</div>
 <aside aria-label="Selected event">
 <div id="chosen" aria-live="polite"></div>
-<p class="keys"><kbd>↑</kbd> <kbd>↓</kbd> events · <kbd>k</kbd> <kbd>j</kbd> on the same node · <kbd>←</kbd> to the sender · <kbd>→</kbd> to the receiver · <kbd>Home</kbd> <kbd>End</kbd> · <kbd>Esc</kbd></p>
+<p class="keys"><kbd>↑</kbd> <kbd>↓</kbd> events · <kbd>k</kbd> <kbd>j</kbd> on the same ${lane} · <kbd>←</kbd> to the sender · <kbd>→</kbd> to the receiver · <kbd>Home</kbd> <kbd>End</kbd> · <kbd>Esc</kbd></p>
 </aside>
 </main>
 <script type="application/json" id="data">${embedJson(pageData(diagram))}</script>
@@ -105,14 +107,14 @@ function briefOf(story: Story): Story | undefined {
 
 function sheetOf(diagram: SpaceTime, story: Story): string {
   return `<div class="sheet" style="width: ${new Geometry(diagram).width}px">
-<div class="names">${namesOf(diagram)}</div>
+<div class="names"><span class="unit">${escapeMarkup(diagram.unit)}</span>${namesOf(diagram)}</div>
 ${drawDiagram(diagram, endOf(story))}
 </div>`;
 }
 
-function countsOf({ lanes, moments, arrows }: SpaceTime): string {
+function countsOf({ lanes, moments, arrows }: SpaceTime, lane: string): string {
   const lost = arrows.filter(({ fate }) => fate === 'lost').length;
-  const counts = [plural(lanes.length, 'node'), plural(moments.length, 'event'), plural(arrows.length, 'message')];
+  const counts = [plural(lanes.length, lane), plural(moments.length, 'event'), plural(arrows.length, 'message')];
   return `${counts.join(' · ')}${lost === 0 ? '' : `, ${lost} lost`}`;
 }
 

@@ -13,6 +13,8 @@ export interface Story {
    * @default 'tick'
    */
   readonly unit?: 'tick' | 'ms' | undefined;
+  /** Set if the lanes are actors and not nodes. */
+  readonly lanes?: 'actors' | undefined;
   /** The failure to show at the end of the diagram. */
   readonly verdict?: Verdict | undefined;
   /** A command that reproduces the run. */

@@ -45,6 +45,9 @@ class SvgDrawing {
       `<svg xmlns="http://www.w3.org/2000/svg" class="diagram" width="${width}" height="${height + head}" viewBox="0 ${-head} ${width} ${height + head}" role="group" aria-label="Space-time diagram">`,
       title === undefined ? '' : `<title>${escapeMarkup(title)}</title><style>${DIAGRAM_STYLE}</style>`,
       title === undefined ? '' : `<rect class="ground" x="0" y="${-head}" width="${width}" height="${height + head}"/>`,
+      title === undefined
+        ? ''
+        : `<text class="tick" x="${this.#at.left - 14}" y="-12">${escapeMarkup(this.#diagram.unit)}</text>`,
       HEADS,
       ...this.#ticks(),
       ...this.#lanes(title !== undefined),

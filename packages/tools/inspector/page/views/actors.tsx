@@ -1,7 +1,14 @@
 /** The table of actors, the supervision tree, and the details that both open. */
 
-import { useState } from 'preact/hooks';
-import { type ActorDetail, type ActorList, type ActorRow, type Children, PAGE_SIZE } from '../../src/answers.ts';
+import { useContext, useEffect, useState } from 'preact/hooks';
+import {
+  type ActorDetail,
+  type ActorList,
+  type ActorRow,
+  type Children,
+  PAGE_SIZE,
+  type Params,
+} from '../../src/answers.ts';
 import { usePoll } from '../api.ts';
 import { compact, count, plural } from '../format.ts';
 import {
@@ -14,11 +21,12 @@ import {
   OffsetPager,
   Search,
   Segments,
+  Session,
   Split,
   Table,
   Values,
 } from '../parts.tsx';
-import { linkWith } from '../route.ts';
+import { linkWith, update } from '../route.ts';
 import type { ViewProps } from '../view.tsx';
 
 const SORTS = [
@@ -28,20 +36,20 @@ const SORTS = [
 ] as const;
 
 const nameOf = ({ name, type, id }: ActorRow): string => name ?? `${type}#${id}`;
-const detailOf = ({ node, id }: ViewProps['params']) =>
-  node !== undefined && id !== undefined && <Detail key={`${node} ${id}`} node={node} id={id} />;
+const detailOf = ({ run, node, id }: Params) =>
+  node !== undefined && id !== undefined && <Detail key={`${run} ${node} ${id}`} run={run} node={node} id={id} />;
 
 const ActorLink = ({ actor }: { actor: ActorRow }) => (
   <>
-    <a class="name" href={linkWith({ node: actor.node, id: actor.id })}>
+    <a class="name" href={linkWith({ run: useContext(Session).run, node: actor.node, id: actor.id })}>
       {nameOf(actor)}
     </a>{' '}
     {actor.status !== 'running' && actor.status !== 'awaiting' && <Badge status={actor.status} />}
   </>
 );
 
-export function ActorsView({ params }: ViewProps) {
-  const { sort, search, offset, node, id } = params;
+export function ActorsView({ params, process }: ViewProps) {
+  const { sort, search, offset, run, node, id } = params;
   const list = usePoll<ActorList>('actors', { sort, search, offset }, 2_000);
   return (
     <>
@@ -67,7 +75,7 @@ export function ActorsView({ params }: ViewProps) {
                         (name, at) => `#${name}${SORTS[at]?.[0] === (sort ?? '') ? '' : '?'}`,
                       ),
                     ]}
-                    selected={`${node} ${id}`}
+                    selected={run === process.run ? `${node} ${id}` : undefined}
                     rows={rows.map((actor) => [
                       `${actor.node} ${actor.id}`,
                       <ActorLink key="name" actor={actor} />,
@@ -101,7 +109,8 @@ export const TreeView = ({ params }: ViewProps) => (
 
 function Branch({ node, id }: { node: string; id: string }) {
   const [offset, setOffset] = useState(0);
-  const children = usePoll<Children>('children', { node, id, offset: String(offset) }, 2_000);
+  const { run } = useContext(Session);
+  const children = usePoll<Children>('children', { run, node, id, offset: String(offset) }, 2_000);
   return (
     <Loaded of={children}>
       {({ rows, hasMore }) =>
@@ -117,11 +126,7 @@ function Branch({ node, id }: { node: string; id: string }) {
                 <button type="button" disabled={offset === 0} onClick={() => setOffset(offset - PAGE_SIZE)}>
                   Previous
                 </button>
-                <button
-                  type="button"
-                  disabled={!hasMore || offset >= 950}
-                  onClick={() => setOffset(offset + PAGE_SIZE)}
-                >
+                <button type="button" disabled={!hasMore} onClick={() => setOffset(offset + PAGE_SIZE)}>
                   Next
                 </button>
               </li>
@@ -159,35 +164,43 @@ function Leaf({ actor }: { actor: ActorRow }) {
   );
 }
 
-const Detail = ({ node, id }: { node: string; id: string }) => (
-  <Loaded of={usePoll<ActorDetail>('actor', { node, id })}>
-    {(actor) => (
-      <>
-        <h2>{nameOf(actor)}</h2>
-        <Facts
-          of={{
-            Definition: actor.type,
-            Node: actor.node,
-            Status: <Badge status={actor.status} />,
-            'Messages/s': compact(actor.rate),
-            Mailbox: count(actor.depth) + (actor.capacity === null ? '' : ` of ${count(actor.capacity)}`),
-            Restarts: count(actor.restarts),
-            'Restart type': actor.restart,
-            Supervisor: actor.parent ? <a href={linkWith(actor.parent)}>Show</a> : 'none',
-            Timers: actor.timers.join(', ') || 'none',
-          }}
-        />
-        {actor.handlers.length > 0 && <h3>Handlers</h3>}
-        <p class="chips">
-          {actor.handlers.map((handler) => (
-            <span key={handler}>{handler}</span>
-          ))}
-        </p>
-        {actor.isInternal && (
-          <p class="hint">This actor belongs to a service. Its state can hold keys, and is never shown.</p>
-        )}
-        <Values values={actor.values} />
-      </>
-    )}
-  </Loaded>
-);
+function Detail({ run, node, id }: Params) {
+  const session = useContext(Session);
+  // A URL without a run is tied to the run in which it is opened.
+  useEffect(() => {
+    if (run === undefined) update({ run: session.run });
+  }, []);
+  const polled = usePoll<ActorDetail>('actor', { run, node, id });
+  return (
+    <Loaded of={polled}>
+      {(actor) => (
+        <>
+          <h2>{nameOf(actor)}</h2>
+          <Facts
+            of={{
+              Definition: actor.type,
+              Node: actor.node,
+              Status: <Badge status={polled.error === undefined ? actor.status : 'unknown'} />,
+              'Messages/s': compact(actor.rate),
+              Mailbox: count(actor.depth) + (actor.capacity === null ? '' : ` of ${count(actor.capacity)}`),
+              Restarts: count(actor.restarts),
+              'Restart type': actor.restart,
+              Supervisor: actor.parent ? <a href={linkWith(actor.parent)}>Show</a> : 'none',
+              Timers: actor.timers.join(', ') || 'none',
+            }}
+          />
+          {actor.handlers.length > 0 && <h3>Handlers</h3>}
+          <p class="chips">
+            {actor.handlers.map((handler) => (
+              <span key={handler}>{handler}</span>
+            ))}
+          </p>
+          {actor.isInternal && (
+            <p class="hint">This actor belongs to a service. Its state can hold keys, and is never shown.</p>
+          )}
+          <Values values={actor.values} />
+        </>
+      )}
+    </Loaded>
+  );
+}

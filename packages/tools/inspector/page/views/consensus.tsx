@@ -32,6 +32,9 @@ class Timeline {
     }
     // A former leader may not know yet that it has been replaced.
     const term = Math.max(...members.map((member) => member.term ?? 0));
+    // A term falls only if the group was started again without its data.
+    if (members.every((member) => member.term !== undefined))
+      this.elections = this.elections.filter((each) => each.term <= term);
     this.leader = members.find((member) => isLeader(member) && member.term === term) ?? members.find(isLeader);
     const { id, term: elected = 0 } = this.leader ?? {};
     if (id !== undefined && elected > (this.elections[0]?.term ?? -1))

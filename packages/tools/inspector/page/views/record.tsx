@@ -1,8 +1,8 @@
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { Recording } from '../../src/answers.ts';
 import { diagramUrl, type Polled, request } from '../api.ts';
 import { plural } from '../format.ts';
-import { Card, Empty, Notice, Search, Select } from '../parts.tsx';
+import { Card, Empty, Notice, Search, Select, Session } from '../parts.tsx';
 import type { ViewProps } from '../view.tsx';
 
 const SECONDS = [1, 2, 5, 10].map((seconds) => [String(seconds), plural(seconds, 'second')] as const);
@@ -12,7 +12,7 @@ const LANES = [
 ] as const;
 
 export function RecordView({ params, process }: ViewProps) {
-  const { search, seconds = '1', lanes = process.nodes.length > 1 ? 'nodes' : 'actors' } = params;
+  const { seconds = '1', lanes = process.nodes.length > 1 ? 'nodes' : 'actors' } = params;
   const [{ data: recording, error }, setResult] = useState<Polled<Recording>>({});
   const [isRecording, setRecording] = useState(false);
   if (!process.access.trace)
@@ -24,8 +24,11 @@ export function RecordView({ params, process }: ViewProps) {
         </Empty>
       </Card>
     );
-  const record = async (): Promise<void> => {
+  const record = async (event: SubmitEvent): Promise<void> => {
+    event.preventDefault();
     if (isRecording) return;
+    // The URL follows the typed text only after a pause.
+    const search = new FormData(event.target as HTMLFormElement).get('search') as string;
     setRecording(true);
     const recorded = request<Recording>('GET', 'record', { search, seconds, lanes }).then((data) => ({ data }));
     setResult(await recorded.catch((thrown: Error) => ({ error: thrown.message })));
@@ -33,21 +36,27 @@ export function RecordView({ params, process }: ViewProps) {
   };
   return (
     <>
-      <div class="toolbar">
+      <form class="toolbar" onSubmit={record}>
         <Search label="Only actors with this name or definition" params={params} />
         <Select label="Duration" name="seconds" value={seconds} choices={SECONDS} />
         <Select label="Lanes" name="lanes" value={lanes} choices={LANES} />
-        <button type="button" class="primary" aria-busy={isRecording} onClick={record}>
+        <button type="submit" class="primary" aria-busy={isRecording}>
           {isRecording ? 'Recording…' : 'Record'}
         </button>
-      </div>
+      </form>
       {error !== undefined && <Notice>{error}</Notice>}
+      {recording !== undefined && recording.incomplete.length > 0 && (
+        <Notice>
+          Events of {recording.incomplete.join(', ')} are missing, because they were overwritten before they could be
+          read. Raise <code>trace.limit</code>.
+        </Notice>
+      )}
       {recording?.events ? (
         <Diagram recording={recording} />
       ) : (
         <Card>
           {recording ? (
-            <Empty title="No messages">No matching actor sent or handled a message during that time.</Empty>
+            <Empty title="No messages">The recording has no message of a matching actor.</Empty>
           ) : (
             <Empty title="Nothing recorded yet">
               A recording shows which actor sent which message, without payloads.
@@ -59,19 +68,16 @@ export function RecordView({ params, process }: ViewProps) {
   );
 }
 
-function Diagram({ recording: { id, events, omitted } }: { recording: Recording }) {
-  const title =
-    omitted === 0
-      ? 'The whole recording'
-      : `The last ${Math.ceil((100 * events) / (events + omitted))}% of the recording`;
+function Diagram({ recording: { id, title } }: { recording: Recording }) {
+  const url = diagramUrl(id, useContext(Session).theme);
   const link = (
-    <a href={diagramUrl(id)} target="_blank" rel="noreferrer">
+    <a href={url} target="_blank" rel="noreferrer">
       Open in a new tab
     </a>
   );
   return (
     <Card title={title} aside={link}>
-      <iframe key={id} title="Space-time diagram" sandbox="allow-scripts" src={diagramUrl(id)} />
+      <iframe key={url} title="Space-time diagram" sandbox="allow-scripts" src={url} />
     </Card>
   );
 }

@@ -5,6 +5,7 @@ import { type ActorDetail, type ActorList, type ActorRow, type Children, PAGE_SI
 import { RequestError } from '../errors.ts';
 import { integer, oneOf, required } from '../params.ts';
 import { shown } from '../preview.ts';
+import { actorMatcher } from '../search.ts';
 import { Activity } from './activity.ts';
 
 export const SORTS = ['rate', 'depth', 'restarts'] as const;
@@ -38,14 +39,20 @@ export async function findActor(kernel: BareKernel, params: Params): Promise<Cel
   throw new RequestError(404, `Node ${kernel.name} has no actor ${id}. It may have stopped.`);
 }
 
+function statusOf(cell: Cell): string {
+  if (cell.isDiscarded) return 'stopping';
+  if (cell.isAwaitingRestart) return 'restarting';
+  if (cell.isRunnable) return 'running';
+  return cell.isBusy ? 'awaiting' : 'paused';
+}
+
 function rowOf(cell: Cell): ActorRow {
-  const waits = cell.isBusy ? 'awaiting' : 'paused';
   return {
     node: cell.kernel.name,
     id: String(idOf(cell)),
     type: cell.type.name,
     name: cell.ref.name,
-    status: cell.isAwaitingRestart ? 'restarting' : cell.isRunnable ? 'running' : waits,
+    status: statusOf(cell),
     rate: cell.kernel.use(Activity).rateOf(cell),
     depth: cell.load,
     restarts: cell.cold?.restarts ?? 0,
@@ -62,14 +69,13 @@ export async function listActors(kernel: BareKernel, params: Params): Promise<Om
     restarts: (cell: Cell) => cell.cold?.restarts ?? 0,
   }[oneOf(params, 'sort', SORTS)];
   const count = integer(params, 'offset', 0, OFFSET_MAX) + PAGE_SIZE;
-  const search = (params['search'] ?? '').toLowerCase();
-  const matches = (text: string | undefined): boolean => text?.toLowerCase().includes(search) === true;
+  const matches = params['search'] === undefined ? undefined : actorMatcher(params);
   await activity.measure();
   const best: { cell: Cell; score: number }[] = [];
   const trim = (): number => best.sort((a, b) => b.score - a.score).splice(count)[0]?.score ?? -1;
   let [total, threshold] = [0, -1];
   await scan(kernel, (cell) => {
-    if (search !== '' && !matches(cell.type.name) && !matches(cell.ref.name)) return;
+    if (matches?.(kernel.name, { type: cell.type.name, name: cell.ref.name, id: idOf(cell) }) === false) return;
     total++;
     const score = scoreOf(cell);
     if (score > threshold && best.push({ cell, score }) > 2 * count) threshold = trim();
@@ -80,7 +86,7 @@ export async function listActors(kernel: BareKernel, params: Params): Promise<Om
 
 /** Lists a page of an actor's children in start order. A child on another node has the status `unknown`. */
 export async function listChildren(kernel: BareKernel, params: Params): Promise<Children> {
-  const offset = integer(params, 'offset', 0, OFFSET_MAX);
+  const offset = integer(params, 'offset', 0, Number.MAX_SAFE_INTEGER);
   await kernel.use(Activity).measure();
   const rows: ActorRow[] = [];
   let child = (await findActor(kernel, params)).cold?.children?.first;

@@ -14,13 +14,14 @@ import {
 import { RequestError } from '../errors.ts';
 import { integer, oneOf, required } from '../params.ts';
 import { PAYLOAD_VALUES_MAX, shown } from '../preview.ts';
+import { matcher } from '../search.ts';
 import { handleOf, LIMITS } from './services.ts';
 
 const queuesOf = (kernel: BareKernel, params: Params): Queues => handleOf(kernel, params, ['queue']);
 
 export async function listQueues(kernel: BareKernel, params: Params): Promise<QueueRow[]> {
-  const { search = '' } = params;
-  const queues = (await queuesOf(kernel, params).list(LIMITS)).filter(({ name }) => name.includes(search));
+  const matches = matcher(params);
+  const queues = (await queuesOf(kernel, params).list(LIMITS)).filter(({ name }) => matches(name));
   return queues
     .slice(0, PAGE_SIZE)
     .map(({ name, ready, blocked, active, delayed, dead, completed, isPaused = false }) => ({
