@@ -9,6 +9,7 @@ import type { PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
 import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from './operations.ts';
+import type { WriteGate } from './write-gate.ts';
 
 /** Further calls wait in the queue, where they form larger operations. */
 const OPERATIONS_IN_FLIGHT_MAX = threshold('pbft.batcher.operationsInFlightMax', 4, [1, 2]);
@@ -20,6 +21,7 @@ export interface BatcherOptions {
   readonly kind: 'command' | 'query';
   readonly requestBytesMax: number;
   readonly admission?: Admission | undefined;
+  readonly gate?: WriteGate | undefined;
   /** Returns an error while the replicas do not admit this client. */
   readonly rejection?: (() => Error | undefined) | undefined;
   /** Sends an operation. @returns a function that abandons it */
@@ -140,7 +142,10 @@ export class Batcher {
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
-    const end = this.options.admission?.admitted(queue, () => this.schedule()) ?? queue.length;
+    const { gate, admission } = this.options;
+    const resume = (): void => this.schedule();
+    if (gate?.admits(queue, now, resume) === false) return this.dropSettled();
+    const end = admission?.admitted(queue, resume) ?? queue.length;
     let taken = 0;
     while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end);
     if (taken > 0) this.queue = queue.slice(taken);
@@ -212,10 +217,14 @@ export class Batcher {
       if (!call.isOverdue(now)) earliest = Math.min(earliest, call.deadline);
       else this.giveUp(call, this.options.rejection?.() ?? unavailable(call.timeout));
     }
-    this.queue = this.queue.filter((call) => !call.isSettled);
-    this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
+    this.dropSettled();
     this.alarm.ringBy(earliest);
     this.abandonQueries();
+  }
+
+  private dropSettled(): void {
+    this.queue = this.queue.filter((call) => !call.isSettled);
+    this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
   }
 
   /** Abandons the queries that no caller waits for. Replicas may never agree on their answers. */
