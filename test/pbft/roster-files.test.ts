@@ -15,10 +15,12 @@ function fileWith(content: string | Buffer): string {
   return file;
 }
 
-it.each(['', '\ufeff'])('reads a roster in UTF-8 and UTF-16, with or without a byte order mark (%#)', async (mark) => {
-  const text = `${mark}${textOf('roster', roster)}\r\n`;
-  for (const content of [text, Buffer.from(text, 'utf16le'), Buffer.from(text, 'utf16le').swap16()])
+it('reads a roster in UTF-8, and in UTF-16 with a byte order mark', async () => {
+  const text = `${textOf('roster', roster)}\r\n`;
+  const marked = `\ufeff${text}`;
+  for (const content of [text, marked, Buffer.from(marked, 'utf16le'), Buffer.from(marked, 'utf16le').swap16()])
     expect(await readRoster(fileWith(content))).toEqual(roster);
+  await expect(readRoster(fileWith(Buffer.from(text, 'utf16le')))).rejects.toThrow('byte order mark');
 });
 
 it('reports an unknown field, with its file', async () => {

@@ -1,4 +1,5 @@
 /** Finds the package that a file belongs to. */
+import { decodeText } from '@troupe/protocol/internal';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
@@ -26,7 +27,7 @@ function read(folder: string): Manifest {
 /** The bundler reports a malformed manifest if it matters. */
 function parse(file: string): Manifest {
   try {
-    return (JSON.parse(readFileSync(file, 'utf8')) as Manifest | null) ?? {};
+    return (JSON.parse(decodeText(readFileSync(file))) as Manifest | null) ?? {};
   } catch {
     return {};
   }

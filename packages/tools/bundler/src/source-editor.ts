@@ -1,14 +1,14 @@
 /** Edits code without moving the rest of it, so that existing source maps stay valid. */
 import jsTokens from 'js-tokens';
+import MagicString from 'magic-string';
 
 export class SourceEditor {
-  readonly #original: string;
+  readonly #code: MagicString;
   /** The code with comments and the contents of literals blanked, so that patterns match only syntax. */
   #syntax: string;
-  readonly #edits: { readonly start: number; readonly end: number; readonly text: string }[] = [];
 
   constructor(code: string, isJsx: boolean) {
-    this.#original = code;
+    this.#code = new MagicString(code);
     this.#syntax = Array.from(jsTokens(code, { jsx: isJsx }), ({ type, value }) => {
       if (type === 'StringLiteral') return `'${blank(value.slice(1, -1))}'`.slice(0, value.length);
       if (type.endsWith('Comment')) return blank(value);
@@ -24,23 +24,18 @@ export class SourceEditor {
    */
   replace(pattern: RegExp, replacement: (group: string) => string | undefined): void {
     for (const match of this.#syntax.matchAll(new RegExp(pattern, 'dg'))) {
-      const text = replacement(this.#original.slice(...(match.indices?.[1] ?? [0, 0])));
+      const text = replacement(this.#code.original.slice(...(match.indices?.[1] ?? [0, 0])));
       if (text === undefined) continue;
       const [start, end] = [match.index, match.index + match[0].length];
-      this.#edits.push({ start, end, text });
+      const padding = blank(this.#code.original.slice(start, end)).replace(new RegExp(`^ {0,${text.length}}`), '');
+      this.#code.update(start, end, text + padding);
       this.#syntax = this.#syntax.slice(0, start) + '`'.repeat(end - start) + this.#syntax.slice(end);
     }
   }
 
   /** Returns the edited code, or `undefined` if nothing was replaced. Replacements are padded to the original length. */
   result(): string | undefined {
-    if (this.#edits.length === 0) return undefined;
-    let code = this.#original;
-    for (const { start, end, text } of this.#edits.toSorted((a, b) => b.start - a.start)) {
-      const padding = blank(code.slice(start, end)).replace(new RegExp(`^ {0,${text.length}}`), '');
-      code = code.slice(0, start) + text + padding + code.slice(end);
-    }
-    return code;
+    return this.#code.hasChanged() ? this.#code.toString() : undefined;
   }
 }
 

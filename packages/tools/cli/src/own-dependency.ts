@@ -1,5 +1,6 @@
 /** Troupe is not on a registry, so a new project installs it from the same place as the copy that wrote the project. */
 
+import { decodeText } from '@troupe/protocol/internal';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve, sep } from 'node:path';
 import { isClone } from './own-tarball.ts';
@@ -32,7 +33,7 @@ export function ownDependency(given?: string, folder: string = import.meta.dirna
 function dependenciesOf(project: string): Dependencies {
   const path = join(project, 'package.json');
   if (!existsSync(path)) return {};
-  const manifest = JSON.parse(readFileSync(path, 'utf8').trim()) as Record<string, Dependencies | undefined>;
+  const manifest = JSON.parse(decodeText(readFileSync(path))) as Record<string, Dependencies | undefined>;
   return { ...manifest['devDependencies'], ...manifest['dependencies'] };
 }
 

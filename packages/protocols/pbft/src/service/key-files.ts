@@ -1,4 +1,5 @@
 /** A key set on disk: `public.json`, and one `NAME.private.json` per replica and client. */
+import { decodeText } from '@troupe/protocol/internal';
 import { join } from 'node:path';
 import { currentDisk } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
@@ -90,15 +91,12 @@ export async function readKeyFile<T>(path: string, action = 'keygen'): Promise<T
   if (bytes === undefined) throw missing('it does not exist (ENOENT)');
   let advice = 'Restore the original file.';
   try {
-    // Windows PowerShell writes UTF-16. The first character after a byte order mark is ASCII, so one of its bytes is 0.
-    const zero = bytes.subarray(0, 4).indexOf(0);
-    const text = new TextDecoder(zero < 0 ? 'utf-8' : zero % 2 === 1 ? 'utf-16le' : 'utf-16be').decode(bytes);
-    const content = JSON.parse(text.trim()) as T & { readonly version?: unknown };
+    const content = JSON.parse(decodeText(bytes)) as T & { readonly version?: unknown };
     if (content.version === VERSION) return content;
   } catch {
     // The parser's message is not passed on, because it may quote a private key.
     advice =
-      'It is not a valid JSON object. Check for comments, trailing commas and an encoding other than UTF-8 or UTF-16, or restore the original file.';
+      'It is not a valid JSON object. Check for comments, trailing commas and an encoding other than UTF-8 or UTF-16 with a byte order mark, or restore the original file.';
   }
   const message = `${path} is not a PBFT key file of version ${VERSION}. ${advice}`;
   throw serviceError('TROUPE_PBFT_KEYS_INVALID', message, { path });

@@ -1,6 +1,5 @@
 import { isTroupeError } from '@troupe/protocol';
 import { expect, test } from 'vitest';
-import { crc32 } from './checksum.ts';
 import { openSnapshot, sealSnapshot } from './snapshot-bytes.ts';
 
 const inspector = { isProxy: () => false };
@@ -91,8 +90,4 @@ test('a value that cannot be encoded is rejected with its path', () => {
   expect(() => sealSnapshot({ parts: [{ state: { run: () => {} } }] }, 'cores', inspector)).toThrow(
     'snapshot.parts[0].state.run',
   );
-});
-
-test('the checksum is CRC-32', () => {
-  expect(crc32(new Uint8Array([...'123456789'].map((digit) => digit.charCodeAt(0))))).toBe(0xcbf43926);
 });

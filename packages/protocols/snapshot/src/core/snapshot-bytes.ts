@@ -12,9 +12,9 @@
  * | 24 | | the value, encoded by `@troupe/codec` |
  */
 
+import crc32 from 'crc-32';
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
-import { crc32 } from './checksum.ts';
 import { malformedAt } from './form.ts';
 import { type GlobalSnapshot, SNAPSHOT_VERSION } from './global-snapshot.ts';
 
@@ -44,7 +44,7 @@ export function sealSnapshot(snapshot: object, form: SnapshotForm, inspector: Va
   view.setUint16(10, FORMS.indexOf(form), true);
   view.setBigUint64(CHECKED, BigInt(value.length), true);
   bytes.set(value, HEADER);
-  view.setUint32(12, crc32(bytes.subarray(CHECKED)), true);
+  view.setInt32(12, crc32.buf(bytes.subarray(CHECKED)), true);
   return bytes;
 }
 
@@ -67,7 +67,7 @@ export function openSnapshot(bytes: Uint8Array, form: SnapshotForm): unknown {
     throw wrong('truncated', `${length} bytes after its header`, `${bytes.length - HEADER}`);
   if (length < BigInt(bytes.length - HEADER))
     throw wrong('length', `${length} bytes after its header`, `${bytes.length - HEADER}`);
-  if (view.getUint32(12, true) !== crc32(bytes.subarray(CHECKED)))
+  if (view.getInt32(12, true) !== crc32.buf(bytes.subarray(CHECKED)))
     throw wrong('checksum', 'a matching checksum', 'corrupt data');
   const got = FORMS[view.getUint16(10, true)];
   if (got !== form) throw wrong('form', `a snapshot of ${textOf(form)}`, `one of ${textOf(got)}`);

@@ -3,6 +3,7 @@
  * and sockets. The client's errors become Troupe's without revealing credentials.
  */
 
+import { decodeText } from '@troupe/protocol/internal';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -116,7 +117,7 @@ function authenticatorOf(client: Client, { nkey, credsFile }: NatsSettings): Aut
 }
 
 /** The client's parser accepts only Unix line ends, and needs one after the last line. */
-const readCreds = (path: string): Uint8Array => Buffer.from(`${readFileSync(path, 'utf8').replaceAll('\r\n', '\n')}\n`);
+const readCreds = (path: string): Uint8Array => Buffer.from(`${decodeText(readFileSync(path)).replaceAll('\r\n', '\n')}\n`);
 
 function permissionError(client: Client, error: unknown, { name }: NatsSettings): Error | undefined {
   if (!(error instanceof client.PermissionViolationError)) return undefined;

@@ -1,3 +1,4 @@
+import { decodeText } from '@troupe/protocol/internal';
 import { unknownOption } from '../option.ts';
 import type { History } from './history.ts';
 import { readJepsenEdn, readJepsenJson, readJepsenLog, readJepsenText, TEXT_LINE } from './jepsen.ts';
@@ -35,8 +36,7 @@ export interface ReadOptions extends JepsenOptions {
  * const { verdict } = checkLinearizability(history as History<Call>, casRegister());
  */
 export function readHistory(given: string, options: ReadOptions = {}): History {
-  // Some editors and shells start a file with a byte order mark.
-  const text = given.replace(/^\uFEFF/, '');
+  const text = decodeText(given);
   const format = options.format ?? detect(text);
   switch (format) {
     case 'jsonl':
