@@ -1,6 +1,7 @@
 /**
  * `npm run test:long`: the `*.long.test.ts` files. With `TROUPE_LONG=short`, as in CI, the tests that have a size run a
- * small one. The full form also runs the fast tests that use `test/repetitions.ts`, with all of their repetitions.
+ * small one. The full form also runs the fast tests that use `test/repetitions.ts`
+ * or the tag `full`.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,7 +22,8 @@ if (isShort) for (const [name, size] of Object.entries(SHORT_SIZES)) process.env
 else process.env['TROUPE_LONG'] = 'full';
 
 const isNamed = (path: string): boolean => process.argv.some((argument) => argument.endsWith(path));
-const repeats = (path: string): boolean => /\/repetitions(\.ts)?';/.test(readFileSync(join(ROOT, path), 'utf8'));
-const fast = listTests('quick', 'integration').filter((path) => isNamed(path) || (!isShort && repeats(path)));
+const hasFullForm = (path: string): boolean =>
+  /\/repetitions(\.ts)?';|tags: 'full'/.test(readFileSync(join(ROOT, path), 'utf8'));
+const fast = listTests('quick', 'integration').filter((path) => isNamed(path) || (!isShort && hasFullForm(path)));
 
 export default testConfig([...listTests('long'), ...fast], { isLong: true });

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
 import { orUsageError, selectSteps } from './selection.ts';
-import { chooseShare, SHARES } from './shares.ts';
 import { exitOnSignals, type Output, runStep, type Step, type Tally } from './step.ts';
 import { planSteps, REPORTS, WARM_CACHE } from './steps.ts';
 import { printSummary } from './summary.ts';
@@ -14,8 +13,7 @@ const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
 Installs the workspace, and runs the steps of CI. The installation lists the missing system packages, or installs them if
 CI=true. With arguments, the script reuses an installed workspace.
 
-  STEP                runs only the steps whose names start with this, such as verify, share or "example: shop"
-  --share N           the share of the slowest tests, from 1 to ${SHARES} (default: chosen by the commit's hash)
+  STEP                runs only the steps whose names start with this, such as verify, core or "example: shop"
   --install-packages  installs the missing servers and tools with apt-get
   --list              prints the names of the steps, and runs nothing
   --help              prints this text`;
@@ -24,7 +22,6 @@ const { values, positionals } = orUsageError(() =>
   parseArgs({
     allowPositionals: true,
     options: {
-      share: { type: 'string' },
       'install-packages': { type: 'boolean' },
       list: { type: 'boolean' },
       help: { type: 'boolean', short: 'h' },
@@ -39,7 +36,6 @@ if (values.help) {
   console.log(HELP);
   process.exit();
 }
-const share = orUsageError(() => chooseShare(values.share));
 const failures = values.failed.map((what) => ({ what, why: 'Its output is at the start of the log.' }));
 const tallies = new Map<string, Tally>([['installation', { passed: Number(values.passed), failures }]]);
 
@@ -65,7 +61,7 @@ const printHeld = (): void => void process.stdout.write(held.splice(0).join(''))
 
 exitOnSignals();
 if (positionals.length === 0 && !values.list) await runLive([WARM_CACHE]);
-const plan = planSteps(share);
+const plan = planSteps();
 const selected = orUsageError(() => selectSteps(Object.values(plan).flat(2), positionals));
 if (values.list) {
   console.log(selected.map(({ name }) => name).join('\n'));
@@ -73,7 +69,6 @@ if (values.list) {
 }
 const only = (steps: readonly Step[]): Step[] => steps.filter((step) => selected.includes(step));
 
-console.log(`\nThis run has share ${share} of ${SHARES} of the slowest tests.`);
 // Remove the reports of an earlier run, so that they are not counted again.
 rmSync(join(ROOT, REPORTS), { recursive: true, force: true });
 mkdirSync(join(ROOT, REPORTS), { recursive: true });
@@ -87,7 +82,7 @@ await Promise.all(plan.last.map(only).map((steps, index) => (index === 0 ? runLi
 printHeld();
 await simulating;
 printHeld();
-printSummary(tallies, `To repeat a step, run .ci/run --share ${share} 'NAME'.`);
+printSummary(tallies, "To repeat a step, run .ci/run 'NAME'.");
 
 async function run(step: Step, output: Output | undefined): Promise<void> {
   const secondsLeft = Math.max(0, Math.floor(RUN_SECONDS - performance.now() / 1_000));

@@ -78,7 +78,7 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const steps = Object.values(planSteps(1, false)).flat(2) as Step[];
+    const steps = Object.values(planSteps(false)).flat(2) as Step[];
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);
@@ -93,7 +93,7 @@ describe('the steps of CI', () => {
       'benchmark: cluster',
     ]);
     expect(names).toEqual(
-      expect.arrayContaining(['troupe explore raft --max-states 65000', 'long tests', 'example: bank']),
+      expect.arrayContaining(['troupe explore raft --max-states 65000', 'core: long tests', 'example: bank']),
     );
     // A step that waits in real time could time out at a low priority.
     const background = steps.filter((step) => step.isBackground).map((step) => step.name);

@@ -79,7 +79,7 @@ const groupsOf = (isLong: boolean) =>
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
 
-export const TAGS = [{ name: 'full', description: 'Slow. CI runs it only in the share of its file.' }];
+export const TAGS = [{ name: 'full', description: 'Slow. CI leaves it to npm run test:long.' }];
 
 /**
  * Returns a configuration with one project for each way to run a file.

@@ -1,7 +1,8 @@
 /** Finds the package that a file belongs to. */
-import { decodeText } from '@troupe/protocol/internal';
+
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { decodeText } from '@troupe/protocol/internal';
 
 interface Manifest {
   readonly name?: string;

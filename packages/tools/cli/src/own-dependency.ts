@@ -1,8 +1,8 @@
 /** Troupe is not on a registry, so a new project installs it from the same place as the copy that wrote the project. */
 
-import { decodeText } from '@troupe/protocol/internal';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve, sep } from 'node:path';
+import { decodeText } from '@troupe/protocol/internal';
 import { isClone } from './own-tarball.ts';
 
 type Dependencies = Readonly<Record<string, string>>;

@@ -1,6 +1,7 @@
 /** A key set on disk: `public.json`, and one `NAME.private.json` per replica and client. */
-import { decodeText } from '@troupe/protocol/internal';
+
 import { join } from 'node:path';
+import { decodeText } from '@troupe/protocol/internal';
 import { currentDisk } from '@troupe/service-kit';
 import { serviceError } from './errors.ts';
 import { checkKeySet, type KeySet, type NamedKeys } from './keys.ts';

@@ -12,9 +12,9 @@
  * | 24 | | the value, encoded by `@troupe/codec` |
  */
 
-import crc32 from 'crc-32';
 import { Decoder, Encoder, type ValueInspector } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
+import crc32 from 'crc-32';
 import { malformedAt } from './form.ts';
 import { type GlobalSnapshot, SNAPSHOT_VERSION } from './global-snapshot.ts';
 

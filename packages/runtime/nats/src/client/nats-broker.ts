@@ -3,7 +3,6 @@
  * and sockets. The client's errors become Troupe's without revealing credentials.
  */
 
-import { decodeText } from '@troupe/protocol/internal';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -17,6 +16,7 @@ import {
 } from '@troupe/actors';
 import { clusterError, subjectsOf } from '@troupe/cluster/internal';
 import { keepTextOutOfCode } from '@troupe/codec';
+import { decodeText } from '@troupe/protocol/internal';
 import type { NatsSettings } from '../options.ts';
 import { CLIENT_PING_INTERVAL, monitor } from './connection-monitor.ts';
 import { ClientConnection } from './nats-connection.ts';
@@ -117,7 +117,8 @@ function authenticatorOf(client: Client, { nkey, credsFile }: NatsSettings): Aut
 }
 
 /** The client's parser accepts only Unix line ends, and needs one after the last line. */
-const readCreds = (path: string): Uint8Array => Buffer.from(`${decodeText(readFileSync(path)).replaceAll('\r\n', '\n')}\n`);
+const readCreds = (path: string): Uint8Array =>
+  Buffer.from(`${decodeText(readFileSync(path)).replaceAll('\r\n', '\n')}\n`);
 
 function permissionError(client: Client, error: unknown, { name }: NatsSettings): Error | undefined {
   if (!(error instanceof client.PermissionViolationError)) return undefined;
