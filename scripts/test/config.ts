@@ -27,11 +27,9 @@ const OWN_PROCESS = [
   'packages/testing/sim/src/run/explore-in-sandbox.test.ts',
   'packages/runtime/threads/src/runtime/thread-gate.test.ts',
   'test/actors/{placements,registered-classes}.test.ts',
-  'test/codec/libraries.test.ts',
+  'test/codec/{libraries,paths}.test.ts',
   'test/sim/{sim-test,processes/tickets}.test.ts',
   'test/threads/documents.test.ts',
-  // It observes the nodes of every system in the process.
-  'packages/runtime/threads/src/nodes/exit-latch.test.ts',
   // They mutate the services' modules as these load.
   'packages/applications/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
   'packages/tools/simulations/src/rollout/rollout.test.ts',

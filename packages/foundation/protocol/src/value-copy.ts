@@ -3,13 +3,24 @@ import { inheritsNothing, instanceFrom, instanceParts, isInstance } from './inst
 import { localPrototypeOf } from './realms.ts';
 
 /** The copy of each object seen, so that shared objects stay shared. */
-type Copies = Map<object, object>;
+class Copies extends Map<object, object> {
+  /** How often each buffer was met, by itself or under a view. */
+  uses: Map<ArrayBufferLike, number> | undefined;
+  /** In a second pass, the one copy of each buffer that the value uses more than once. */
+  joined: Map<ArrayBufferLike, ArrayBuffer> | undefined;
+}
 
 /** Returns a deep copy. It shares the parts that are not data, such as actor refs and functions. */
 export function copyValue(value: unknown): unknown {
   if (typeof value !== 'object') return value;
   try {
-    return copyOf(value, new Map());
+    const copies = new Copies();
+    const copy = copyOf(value, copies);
+    const shared = copies.uses && [...copies.uses].filter(([, count]) => count > 1);
+    if (!shared?.length) return copy;
+    copies.clear();
+    copies.joined = new Map(shared.map(([buffer]) => [buffer, new ArrayBuffer(buffer.byteLength)]));
+    return copyOf(value, copies);
   } catch {
     // A getter threw or the stack overflowed. Sending or storing the value reports that.
     return value;
@@ -44,7 +55,7 @@ function copyOfOther(value: object, copies: Copies): object {
     copies.set(value, instance);
     return instance;
   }
-  const copy = withoutParts(value);
+  const copy = inJoinedBuffer(value, copies) ?? withoutParts(value);
   if (copy === undefined) return value;
   copies.set(value, copy);
   if (Array.isArray(copy))
@@ -57,6 +68,19 @@ function copyOfOther(value: object, copies: Copies): object {
   else if (copy instanceof Set) for (const item of value as Set<unknown>) copy.add(copyOf(item, copies));
   else if (copy instanceof Error) fillError(copy, value as Error, copies);
   return copy;
+}
+
+/** Keeps the overlaps of views. Only their bytes are copied, and the rest of the new buffer stays zero. */
+function inJoinedBuffer(value: object, copies: Copies): object | undefined {
+  const isView = ArrayBuffer.isView(value);
+  if (isView ? 'readUInt8' in value : localPrototypeOf(value) !== ArrayBuffer.prototype) return undefined;
+  const { buffer, byteOffset, byteLength } = isView ? value : new Uint8Array(value as ArrayBuffer);
+  (copies.uses ??= new Map()).set(buffer, (copies.uses.get(buffer) ?? 0) + 1);
+  const joined = copies.joined?.get(buffer);
+  if (joined === undefined) return undefined;
+  new Uint8Array(joined, byteOffset).set(new Uint8Array(buffer, byteOffset, byteLength));
+  const View = value.constructor as Uint8ArrayConstructor;
+  return isView ? new View(joined, byteOffset, byteLength / (View.BYTES_PER_ELEMENT ?? 1)) : joined;
 }
 
 /** Works on every typed array. A Buffer's own `slice` would share memory. */

@@ -267,7 +267,7 @@ export class Proposer<Request, Reply> {
     if (reason === 'too-many-unanswered') return false;
     if (reason === 'malformed-result') {
       const message =
-        "The machine's apply returned a result that is not plain data, such as a promise from an async apply, a function, a class instance, a Date or a cycle. The command was applied: do not repeat it.";
+        "The machine's apply returned a result that is not plain data, such as a promise from an async apply, a function, a class instance, a Date, a cycle or a graph with very many paths. The command was applied: do not repeat it.";
       item.fail(errors.create('resultMalformed', message));
       return true;
     }

@@ -12,6 +12,7 @@ import {
 } from '@troupe/protocol';
 import { isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';
 import { decimalLength } from './decimal-length.ts';
+import { graphSize, wordsIn } from './plain-tree.ts';
 
 type ViewConstructor = new (buffer: ArrayBuffer) => ArrayBufferView;
 /** A typed array's type is stored as its index in this list, so the order must not change. */
@@ -131,40 +132,66 @@ function hasSameItems(one: ArrayLike<unknown>, other: ArrayLike<unknown>, isSame
 const isSameElement = (one: unknown, other: unknown): boolean => one === other || Object.is(one, other);
 
 /**
- * Returns a deep copy in `copy`, or null if the value is not plain data as `plainToBytes` defines it. It runs for every
- * command, for which `clonePlain` would be too slow.
+ * A copy repeats each shared object and fills each hole, so a small value can have a huge one. A copy may have this many
+ * words, and this multiple of the value's own size.
+ */
+const COPY_MAX = { words: 2 ** 19, factor: 64 } as const;
+
+/** The words that a copy may still take. The value is measured only once it has used up the fixed part. */
+interface Budget {
+  left: number;
+  unmeasured: unknown;
+}
+
+/**
+ * Returns a deep copy in `copy`, or null if the value is not plain data as `plainToBytes` defines it, or if shared objects
+ * or holes would make the copy vastly larger. It runs for every command, for which `clonePlain` would be too slow.
  */
 export function plainCopy(value: unknown): { readonly copy: unknown } | null {
   try {
-    return { copy: copyOf(value, 0) };
+    return { copy: copyOf(value, 0, { left: COPY_MAX.words, unmeasured: value }) };
   } catch (error) {
     if (error !== NOT_PLAIN) throw error;
     return null;
   }
 }
 
-function copyOf(value: unknown, depth: number): unknown {
-  if (typeof value === 'object' && value !== null) return copyOfObject(value, depth);
+function spend(budget: Budget, words: number): void {
+  if ((budget.left -= words) >= 0) return;
+  if (budget.unmeasured !== undefined) budget.left += COPY_MAX.factor * graphSize(budget.unmeasured as object);
+  budget.unmeasured = undefined;
+  if (budget.left < 0) throw NOT_PLAIN;
+}
+
+function copyOf(value: unknown, depth: number, budget: Budget): unknown {
+  if (typeof value === 'object' && value !== null) return copyOfObject(value, depth, budget);
   if (typeof value === 'function' || typeof value === 'symbol') throw NOT_PLAIN;
   return value;
 }
 
-function copyOfObject(value: object, depth: number): object {
+function copyOfObject(value: object, depth: number, budget: Budget): object {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
   // Check the common case first: most results are small records.
   const prototype: unknown = localPrototypeOf(value);
   if (prototype === Object.prototype || isRecord(value)) {
     const copy: Record<string, unknown> =
       prototype === Object.prototype ? { ...value } : Object.assign(Object.create(null), value);
+    let words = 1;
     for (const key in copy) {
       const item = copy[key];
-      if (typeof item !== 'string' && typeof item !== 'number') copy[key] = copyOf(item, depth + 1);
+      if (typeof item !== 'string' && typeof item !== 'number') copy[key] = copyOf(item, depth + 1, budget);
+      words++;
     }
+    spend(budget, words);
     return copy;
   }
-  const part = (item: unknown): unknown => copyOf(item, depth + 1);
-  // Fill holes, as serialization does. Otherwise a restored replica would have a different array.
-  if (Array.isArray(value)) return [...value].map(part);
+  const part = (item: unknown): unknown => copyOf(item, depth + 1, budget);
+  if (Array.isArray(value)) {
+    spend(budget, 1 + value.length);
+    // Fill holes, as serialization does. Otherwise a restored replica would have a different array.
+    return [...value].map(part);
+  }
+  spend(budget, 1 + (isBuiltIn(value, Map) || isBuiltIn(value, Set) ? value.size : wordsIn(value)));
   if (isBuiltIn(value, Map)) return new Map(Array.from(value, ([key, item]) => [part(key), part(item)]));
   if (isBuiltIn(value, Set)) return new Set(Array.from(value, part));
   if (isBuiltIn(value, ArrayBuffer)) return new Uint8Array(value).slice().buffer;

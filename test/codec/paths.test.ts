@@ -1,0 +1,208 @@
+/** Every path delivers what a message delivers, or rejects the value as the manual says. */
+import fc from 'fast-check';
+import { createSystem, move, type RefOf, type System, share } from 'troupe';
+import * as dht from 'troupe/dht';
+import * as paxos from 'troupe/paxos';
+import * as pbft from 'troupe/pbft';
+import * as raft from 'troupe/raft';
+import { RandomChooser } from 'troupe/sim';
+import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
+import { afterAll, describe, expect, it } from 'vitest';
+import { sendable } from '../../packages/runtime/codec/src/testing/arbitrary-value.fixture.ts';
+import { difference } from '../../packages/runtime/codec/src/testing/difference.fixture.ts';
+import { keys } from '../compose/fixtures/accounts.ts';
+import { testDirectory } from '../directories.ts';
+import { repetitions } from '../repetitions.ts';
+import * as fixtures from './fixtures/paths.ts';
+
+const { Box, Keeper, graph } = fixtures;
+const PATIENT = { timeout: 60_000 };
+const OPTIONS = { nodes: 1, askTimeout: 60_000, handleSigterm: false, logLevel: 'fatal' } as const;
+const NODES = { a: 'n1', b: 'main', c: 'main', d: 'main' } as const;
+
+/** No view in a generated value covers these bytes, which surround the views. */
+const SECRET = Buffer.from('swordfish-secret');
+
+/** Plain data in which any object may occur again, and whose views may overlap. */
+const plain: fc.Arbitrary<unknown> = fc.noBias(fc.nat()).map((seed) => {
+  const chooser = new RandomChooser(seed);
+  const below = (count: number): number => chooser.choose('part', count);
+  const { buffer } = new Uint8Array([...SECRET, ...Array(32).keys(), ...SECRET]);
+  const made: unknown[] = [];
+  const parts = (depth: number): unknown[] => Array.from({ length: below(4) }, () => make(depth + 1));
+  const makers: ((depth: number) => unknown)[] = [
+    () => [undefined, null, -0, 7, 2n ** 70n, 'text', '\ud800'][below(7)],
+    () => made[below(made.length + 1)],
+    () => Buffer.from('hello'),
+    () => new Uint8Array(buffer, 16 + below(16), below(16)),
+    () => new Uint32Array(buffer, 16 + 4 * below(4), below(4)),
+    (depth) => parts(depth),
+    (depth) => Object.fromEntries(parts(depth).map((part, at) => ['zyx'[at], part])),
+    (depth) => Object.assign([], { [below(3)]: make(depth + 1), length: 4 }),
+    (depth) => new Map(parts(depth).map((part) => [make(3), part])),
+    (depth) => new Set(parts(depth)),
+    (depth) => new Box(make(depth + 1)),
+  ];
+  function make(depth: number): unknown {
+    const from = depth === 0 ? 2 : 0;
+    const value = makers[from + below((depth < 3 ? makers.length : 5) - from)]?.(depth);
+    made.push(value);
+    return value;
+  }
+  return make(0);
+});
+
+const PLAIN = [new Uint8Array([...SECRET, 1, ...SECRET]).subarray(16, 17), ...fc.sample(plain, repetitions(240))];
+/** Only the paths of an actor's values must accept these. The first two would never finish as trees. */
+const OTHERS = [
+  graph(40),
+  Object.assign([], { [2 ** 32 - 2]: 'last' }),
+  new Box(new Date(5)),
+  ...fc.sample(sendable, repetitions(160)).filter((value) => value !== undefined),
+];
+const VALUES = [...PLAIN, ...OTHERS];
+const UNSENDABLE = ['order 17'.match(/\d+/), { [Symbol('key')]: 1 }, Object.assign(new Map(), { added: 1 }), [() => {}]];
+
+const system = await createSystem(OPTIONS);
+afterAll(() => system[Symbol.asyncDispose]());
+const keeper = await system.spawn(Keeper, undefined, { node: 'main' });
+const EXPECTED = await Promise.all(VALUES.map((value) => keeper.ask.echo(value)));
+
+type Path = (value: unknown, key: number) => Promise<unknown>;
+
+/** @param rejection the code with which a path for plain data may reject any other value */
+async function expectAsMessages(path: Path, rejection?: RegExp): Promise<void> {
+  const differences = await Promise.all(
+    VALUES.map((value, key) =>
+      path(value, key).then(
+        (arrived) => difference(arrived, EXPECTED[key]),
+        (error) => (key >= PLAIN.length && rejection?.test(error.code) ? undefined : `${error.code}: ${error.message}`),
+      ),
+    ),
+  );
+  expect(differences.flatMap((found, key) => (found === undefined ? [] : `${key}: ${found}`))).toEqual([]);
+}
+
+async function expectPath(path: Path, rejection?: RegExp): Promise<void> {
+  await expectAsMessages(path, rejection);
+  for (const value of UNSENDABLE)
+    await expect((async () => path(value, -1))()).rejects.toMatchObject({ kind: 'invalid' });
+}
+
+it('a message equals the value, and has none of the memory around its views', () => {
+  expect(VALUES.flatMap((value, key) => difference(EXPECTED[key], value) ?? [])).toEqual([]);
+  const views = EXPECTED.slice(0, PLAIN.length).filter((value) => ArrayBuffer.isView(value));
+  expect(views.length).toBeGreaterThan(0);
+  for (const { buffer } of views) expect(Buffer.from(buffer).includes(SECRET)).toBe(false);
+});
+
+it('a message to another thread', async () => {
+  const remote = await system.spawn(Keeper, undefined, { node: 'n1' });
+  await expectPath(async (value) => remote.ask.echo(value));
+  await expectAsMessages(async (value) => remote.ask.echo(share(value)));
+});
+
+it.each(['main', 'n1'])('a spawn argument on %s', (node) =>
+  expectPath(async (value) => (await system.spawn(Keeper, value, { node })).ask.kept()),
+);
+
+it('a shared value is the object itself in a spawn argument, a periodic timer and a topic', async () => {
+  const { FORMATTER, FORMATTERS, Receiver } = fixtures;
+  await using alone = await createSystem({ ...OPTIONS, nodes: 'inline' });
+  const bytes = Uint8Array.of(1, 2);
+  const receiver = await alone.spawn(Receiver, { formatter: share(FORMATTER), bytes: move(bytes) }, { node: 'main' });
+  expect(bytes.length).toBe(0);
+  await expect(receiver.ask.crash()).rejects.toThrow();
+  await receiver.ask.listen();
+  alone.publish(FORMATTERS, { formatter: share(FORMATTER), by: 'topic' });
+  await expect.poll(() => receiver.ask.received(), PATIENT).toEqual({ init: [1, 2], topic: true, timer: true });
+});
+
+it('a task', () => expectPath(async (value) => system.compute(fixtures.echo, value)));
+
+it('the DHT', async () => {
+  await using store = await dht.start(system, { nodes: NODES });
+  await expectPath(async (value, key) => {
+    await store.put(`${key}`, value, PATIENT);
+    return store.get(`${key}`, PATIENT);
+  });
+});
+
+it('a system snapshot', async () => {
+  await using saved = await createSystem(OPTIONS);
+  for (const [key, value] of VALUES.entries())
+    await saved.spawn(Keeper, key % 4 < 2 ? value : share(value), { name: `${key}`, node: key % 2 ? 'n1' : 'main' });
+  const restore = decodeSnapshot(encodeSnapshot(await saved.snapshot({ whenIdle: true, ...PATIENT })));
+  await using restored = await createSystem({ ...OPTIONS, restore });
+  await expectAsMessages(async (_value, key) => (await restored.whereis<RefOf<typeof Keeper>>(`${key}`))?.ask.kept());
+});
+
+it('the calls of a protocol', async () => {
+  await using relay = await fixtures.Relay.start(system, { nodes: NODES, storage: 'memory' });
+  await expectPath(async (value) => (await relay.ask.relay(value, PATIENT)).at(-1), /TROUPE_NOT_PLAIN_DATA/);
+});
+
+const { TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast } = fixtures;
+
+describe.each([TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast] as (typeof TableOnRaft)[])('$name', (Table) => {
+  it('delivers its payloads and results, and keeps its state through a restart', async () => {
+    const options = { nodes: NODES, storage: { directory: testDirectory() }, ...(Table.name.endsWith('Pbft') && { keys }) };
+    {
+      await using table = await Table.start(system, options);
+      await expectPath((value, key) => table.ask.put([key, value], PATIENT));
+      expect(await table.ask.fill(7, PATIENT)).toEqual([7, 7]);
+    }
+    await using table = await Table.start(system, options);
+    await expectAsMessages((_value, key) => table.ask.get(key, PATIENT));
+    expect(await table.ask.fill(8, PATIENT)).toEqual([8, 8]);
+  });
+});
+
+type Placement = { readonly nodes: typeof NODES; readonly storage: { readonly directory: string; readonly create: boolean } };
+
+const STORES: Record<string, (owner: System, options: Placement) => Promise<unknown>> = {
+  raft: async (owner, options) => new raft.KeyValueStore(await raft.start(owner, { ...options, machine: fixtures.StoreOnRaft })),
+  paxos: async (owner, options) => new paxos.KeyValueStore(await paxos.start(owner, { ...options, machine: fixtures.StoreOnPaxos })),
+  pbft: async (owner, options) => new pbft.KeyValueStore(await pbft.start(owner, { ...options, keys, machine: fixtures.StoreOnPbft })),
+};
+
+it.each(Object.keys(STORES))('the key-value store on %s', async (engine) => {
+  const directory = testDirectory();
+  const open = async (create: boolean) =>
+    (await STORES[engine]?.(system, { nodes: NODES, storage: { directory, create } })) as raft.KeyValueStore;
+  const rejection = /COMMAND_(MALFORMED|INVALID|TOO_LARGE)|NOT_PLAIN_DATA|TOO_LARGE/;
+  {
+    using store = await open(true);
+    await using _handle = store.handle;
+    await expectPath(async (value, key) => {
+      const success = [{ kind: 'put', key: `both/${key}`, value }, { kind: 'get', key: `both/${key}` }] as const;
+      const { succeeded, results } = await store.transaction({ success }, PATIENT);
+      return succeeded && results[1]?.value;
+    }, rejection);
+    await expectPath(async (value, key) => {
+      await store.put(`${key}`, value, PATIENT);
+      const other = await store.compareAndSet(`${key}`, { value: [value, 'other'] }, 0, PATIENT);
+      const same = await store.compareAndSet(`${key}`, { value }, value, PATIENT);
+      expect([other.revision, same.revision]).toEqual([null, expect.any(Number)]);
+      return same.found?.value;
+    }, rejection);
+  }
+  using store = await open(false);
+  await using _handle = store.handle;
+  const last = await store.put('last', 0, PATIENT);
+  const watched: raft.KeyValueChange[] = [];
+  for await (const change of store.watch({ after: 0, ...PATIENT })) if (watched.push(change) === last) break;
+  const { entries } = await store.range({}, PATIENT);
+  for (const items of [watched, entries, await Array.fromAsync(store.entries({}, PATIENT))]) {
+    const values = new Map(items.map((item) => [item.key, 'value' in item && item.value]));
+    expect(PLAIN.flatMap((_value, key) => difference(values.get(`${key}`), EXPECTED[key]) ?? [])).toEqual([]);
+  }
+  expect(difference((await store.get('0', PATIENT))?.value, EXPECTED[0])).toBeUndefined();
+});
+
+it("a machine's result with too many paths is rejected, and the group keeps serving", async () => {
+  await using handle = await raft.start(system, { machine: fixtures.Grower, nodes: { a: 'main' }, storage: 'memory' });
+  expect(await handle.propose(2, PATIENT)).toEqual(graph(2));
+  await expect(handle.propose(40, PATIENT)).rejects.toMatchObject({ code: 'TROUPE_RAFT_RESULT_MALFORMED' });
+  expect(await handle.read('count', PATIENT)).toBe(2);
+});
