@@ -119,6 +119,63 @@ describe('parallel and race', () => {
     checkCore(running(nested) as never, network.runs.slice(0, 1));
   });
 
+  it('run the finally blocks of the losers, innermost first, before they return', () => {
+    const run: Run = function* ({ race, parallel, sleep, local }) {
+      const order: string[] = [];
+      function* noted(name: string, work: Generator<unknown, unknown, unknown>) {
+        try {
+          return yield* work;
+        } catch {
+          return order.push('caught');
+        } finally {
+          yield* parallel([local.add(1), sleep(50)]);
+          order.push(name);
+        }
+      }
+      const decided = race([sleep(5), noted('cleaning up', sleep(1e6))]);
+      const winner = yield* race([
+        noted('outer', parallel([noted('inner', sleep(1e6)), sleep(1e6)])),
+        noted('decided', decided),
+        (function* () {
+          yield* sleep(20);
+          return 'won';
+        })(),
+      ]);
+      return { winner, order, total: yield* local.total() };
+    };
+    const network = new Network(running(run));
+    const { winner, order, total } = network.ask('run').value;
+    expect([winner, order.toSorted(), total]).toEqual(['won', ['cleaning up', 'decided', 'inner', 'outer'], 4]);
+    expect(order.indexOf('inner')).toBeLessThan(order.indexOf('outer'));
+    expect(order.indexOf('cleaning up')).toBeLessThan(order.indexOf('decided'));
+    checkCore(running(run) as never, network.runs.slice(0, 1));
+  });
+
+  it("throw an error of a loser's finally block", () => {
+    const reply = resultOf(function* ({ race, sleep, at }) {
+      function* loser() {
+        try {
+          yield* sleep(1e6);
+        } finally {
+          yield* at(1).hold(true);
+        }
+      }
+      return yield* race([sleep(1), loser()]);
+    });
+    expect(reply).toMatchObject({ error: { code: 'TROUPE_REFUSED' } });
+  });
+
+  it('reject a wait that a loser has begun, if it is used again', () => {
+    const reply = resultOf(function* ({ race, sleep, local }) {
+      const deadline = sleep(100);
+      function* expiry() {
+        yield* deadline;
+      }
+      for (let count = 0; count < 2; count++) yield* race([local.total(), expiry()]);
+    });
+    expect(reply.error.message).toContain('a branch that race or parallel had ended');
+  });
+
   it('throw the first error, which a branch can catch', () => {
     const reply = resultOf(function* ({ parallel, at, sleep }) {
       function* guarded() {

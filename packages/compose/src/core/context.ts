@@ -1,10 +1,10 @@
 /** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
 import { assertOption, type NodeId } from '@troupe/protocol';
-import { type BranchRunner, join, REUSED_BRANCH } from './branches.ts';
+import { type BranchRunner, forbidReuse, join } from './branches.ts';
 import type { GeneratorContext, MemberCallOptions, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
-import { copy, errorOf } from './outcome.ts';
+import { copy, errorOf, type HandlerReply } from './outcome.ts';
 import { partReply, unpack } from './part-values.ts';
 import { deferPartRequest } from './parts.ts';
 import { startSend, testsOf } from './rounds.ts';
@@ -252,7 +252,7 @@ export class Context implements Api {
 
   #wait(wait: Wait, isSingle: boolean): Waiting<unknown> {
     this.#runner.create(wait);
-    return wait.part === undefined ? waitFor(this.#runner, wait, isSingle) : waitForPart(this.#runner, wait);
+    return waitFor(this.#runner, wait, isSingle);
   }
 }
 
@@ -267,25 +267,27 @@ function timeoutOf(options: MemberCallOptions | undefined): number {
   return timeout;
 }
 
-function replyIn(runner: Runner, received: unknown): RoundResult<unknown[]> {
-  if (received === undefined) throw runner.invalid(REUSED_BRANCH);
-  return received as RoundResult<unknown[]>;
+type OnRejected = QuorumCallOptions<unknown>['onRejected'];
+
+function waitFor(runner: Runner, wait: Wait, isSingle: boolean, onRejected?: OnRejected): Waiting<unknown> {
+  const generator = resultOf(wait, isSingle, onRejected, () => forbidReuse(runner, generator));
+  return generator;
 }
 
-function* waitFor(
-  runner: Runner,
-  wait: Wait,
-  isSingle: boolean,
-  onRejected?: QuorumCallOptions<unknown>['onRejected'],
-): Waiting<unknown> {
-  const reply = replyIn(runner, yield wait);
+function* resultOf(wait: Wait, isSingle: boolean, onRejected: OnRejected, onEnded: () => void): Waiting<unknown> {
+  let reply: RoundResult<unknown[]> | undefined;
+  try {
+    reply = (yield wait) as RoundResult<unknown[]>;
+  } finally {
+    if (reply === undefined) onEnded();
+  }
+  if (wait.part !== undefined) return valueIn(partReply(reply));
   if (reply.rejected !== undefined) for (const [member, result] of reply.rejected) onRejected?.(copy(result), member);
-  if ('error' in reply) throw errorOf(reply.error);
-  return copy(isSingle ? reply.value[0] : reply.value);
+  const values = valueIn(reply);
+  return copy(isSingle ? values[0] : values);
 }
 
-function* waitForPart(runner: Runner, wait: Wait): Waiting<unknown> {
-  const reply = partReply(replyIn(runner, yield wait));
+function valueIn<Value>(reply: HandlerReply<Value>): Value {
   if ('error' in reply) throw errorOf(reply.error);
   return reply.value;
 }
