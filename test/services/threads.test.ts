@@ -1,4 +1,6 @@
 /** Every service on real worker threads and a real disk. This file is always part of `npm test`. */
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
 import { createSystem, type System } from 'troupe';
 import { beforeAll, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
@@ -12,9 +14,13 @@ beforeAll(async () => {
   return () => system[Symbol.asyncDispose]();
 });
 
+const openToOthers = (root: string): string[] =>
+  readdirSync(root, { recursive: true, encoding: 'utf8' }).filter((name) => statSync(join(root, name)).mode & 0o077);
+
 for (const [id, subject] of Object.entries(SUBJECTS))
-  it(`${id}: accepts a write on worker threads${onDisk(subject) ? ', and has it after reopening' : ''}`, async () => {
-    const directory = testDirectory();
+  it(`${id}: accepts a write on worker threads${onDisk(subject) ? ', and keeps it in private files' : ''}`, async () => {
+    const root = testDirectory();
+    const directory = join(root, 'new', 'data');
     const start = (create: boolean) =>
       subject.start(system, {
         name: NAME,
@@ -28,4 +34,7 @@ for (const [id, subject] of Object.entries(SUBJECTS))
     await service.close();
     await using reopened = await start(false);
     expect(await subject.holds(reopened, receipt, system)).toBe(true);
+    await (reopened as { backup?(file: string): Promise<unknown> }).backup?.(join(root, 'backup'));
+    await reopened.close();
+    if (process.platform !== 'win32') expect(openToOthers(root)).toEqual([]);
   });

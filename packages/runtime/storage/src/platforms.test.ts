@@ -60,7 +60,11 @@ vi.mock('node:fs/promises', async (original) => {
     }
     await fs.rename(from, to);
   };
-  return { ...fs, open, rename };
+  const mkdir = async (path: string, options: object): Promise<string | undefined> => {
+    const first = await fs.mkdir(path, options);
+    return first && process.platform === 'win32' ? `\\\\?\\${first}` : first;
+  };
+  return { ...fs, open, rename, mkdir };
 });
 
 // The lmdb package must select its addon for the real platform.
@@ -102,6 +106,13 @@ it.each([
   const reopened = await openVolume({ path, owner: 'n1' });
   expect(reopened.open('log').lastIndex).toBe(2);
   await reopened.close();
+});
+
+it('on win32, creates a volume in new directories, which mkdir reports with a prefix', async () => {
+  const { path, volume } = await openOn('win32');
+  await volume.close();
+  await (await openVolume({ path: join(path, 'new', 'newer', 'n2'), owner: 'n2', create: true })).close();
+  expect(await localDisk.volumesIn(join(path, 'new', 'newer'))).toEqual(['n2']);
 });
 
 it.each([
