@@ -39,6 +39,7 @@ workload("savina/" ++ Name, N) -> troupe_savina:workload(Name, N, troupe_savina)
 workload("otp/" ++ Name, N) -> troupe_savina:workload(Name, N, troupe_savina_otp);
 %% Two schedulers; each side is bound to its own.
 workload("threads/counting-small", N) -> counting(N, 1, 1, 2, fun small/1);
+workload("threads/counting-with-ref", N) -> counting(N, 1, 1, 2, fun with_pid/1);
 workload("threads/counting-realistic", N) -> counting(N, 1, 1, 2, fun realistic/1);
 workload("threads/ping-pong", N) -> asks(N, 1, 1, 2);
 workload("threads/ping-pong-latency", N) -> round_trips(N, "ping-pong", 0);
@@ -87,11 +88,14 @@ burst(N, Counters, Message) ->
 counter(Count, Sum) ->
     receive
         {inc, _Id, N} -> counter(Count + 1, Sum + N);
+        {inc, _Id, N, _ReplyTo} -> counter(Count + 1, Sum + N);
         #{type := append, term := Term} -> counter(Count + 1, Sum + Term);
         {take, From, Ref} -> From ! {Ref, Count}, counter(0, 0)
     end.
 
 small(N) -> {inc, 7, N}.
+
+with_pid(N) -> {inc, 7, N, self()}.
 
 realistic(Index) ->
     #{type => append, term => 7, leader_id => <<"node-1">>, prev_log_index => Index, prev_log_term => 6,
