@@ -1,4 +1,4 @@
-/** The watchdog's probe runs a script in a blocked node. V8 ends only that script if a termination arrives during it. */
+/** A debugger runs a script in a blocked node. V8 ends only that script if a termination arrives during it. */
 
 import { once } from 'node:events';
 import { Session } from 'node:inspector';
@@ -8,7 +8,7 @@ import { running, settled } from './running.ts';
 
 const NAME = 'inspected';
 
-/** Evaluates an expression on the node's thread, as the probe or a debugger does. */
+/** Evaluates an expression on the node's thread, as a debugger does. */
 function evaluate(expression: string): void {
   const message = JSON.stringify({ id: 1, method: 'Runtime.evaluate', params: { expression } });
   const session = new Session();

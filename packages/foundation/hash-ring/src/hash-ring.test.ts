@@ -186,6 +186,7 @@ describe('bad input', () => {
     ['a weight of zero', 'TROUPE_RING_ARGUMENT', () => new HashRing([{ id: 'a', weight: 0 }])],
     ['too many virtual nodes', 'TROUPE_RING_ARGUMENT', () => new HashRing([{ id: 'a', weight: 1e9 }])],
     ['an unknown hash', 'TROUPE_RING_ARGUMENT', () => new HashRing([], { hash: 'sha1' as never })],
+    ['an unknown option', 'TROUPE_RING_ARGUMENT', () => new HashRing([], { replicas: 3 } as never)],
     ['a numeric key', 'TROUPE_RING_ARGUMENT', () => ring.get(7 as never)],
     ['zero replicas', 'TROUPE_RING_ARGUMENT', () => ring.preferenceList('k', 0)],
     ['a negative position', 'TROUPE_RING_ARGUMENT', () => ring.rangeIndex(-1)],

@@ -189,6 +189,22 @@ describe('troupe sim', () => {
     await expect(refused).rejects.toThrow(text);
   });
 
+  test('rejects a schedule that passes only because its setup no longer matches', async () => {
+    const file = join(folder, 'stale.json');
+    const replay = async (value: number) => {
+      const spans = [{ label: 'setup', choices: [['a former choice', 9, value]] }];
+      await writeFile(file, JSON.stringify({ version: 1, simulation: 'commit', spans }));
+      return await sim(protocol, '--replay', file);
+    };
+    expect(await replay(7)).toMatchObject({ code: 2, stderr: expect.stringContaining("'a former choice'") as unknown });
+    expect(await replay(0)).toMatchObject({ code: 0 });
+  });
+
+  test('names the substitute of a model that it does not have', async () => {
+    const { stdout } = await sim('model:workflow-batches', '--seeds', '1', '--workers', '1', '--json');
+    expect(JSON.parse(stdout)).toMatchObject({ simulation: 'model:workflow' });
+  });
+
   test('rejects invalid modules and schedules', { tags: 'full' }, async () => {
     const file = join(folder, 'old.json');
     await writeFile(file, JSON.stringify({ version: 0 }));

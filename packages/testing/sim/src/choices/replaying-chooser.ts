@@ -16,6 +16,8 @@ export class ReplayingChooser implements Chooser {
   #first = 0;
   /** Makes the choices that the schedule does not contain. */
   #others: Chooser = defaultChooser;
+  /** The choices of the setup that the run has not made, and that would have differed from the default. */
+  readonly unusedSetup: Set<Choice>;
 
   constructor(spans: readonly Span[]) {
     for (const span of spans) {
@@ -24,6 +26,7 @@ export class ReplayingChooser implements Chooser {
       else queue.spans.push(span);
     }
     this.#open(SETUP);
+    this.unusedSetup = new Set(this.#choices.filter((choice): choice is Choice => Boolean(choice?.value)));
   }
 
   choose(label: string, n: number): number {
@@ -33,7 +36,9 @@ export class ReplayingChooser implements Chooser {
       if (this.#taken[index] === true || choice.label !== label) continue;
       this.#taken[index] = true;
       while (this.#taken[this.#first] === true) this.#first++;
-      return choice.value < n ? choice.value : 0;
+      if (choice.value >= n) return 0;
+      this.unusedSetup.delete(choice);
+      return choice.value;
     }
     return this.#others.choose(label, n);
   }

@@ -16,6 +16,7 @@ describe('a schedule as text', () => {
       ],
     };
     expect(readSchedule(writeSchedule(schedule))).toEqual(schedule);
+    expect(readSchedule(`\uFEFF${writeSchedule(schedule)}`)).toEqual(schedule);
     const { bug: _, ...without } = schedule;
     expect(readSchedule(writeSchedule(without))).toEqual(without);
   });

@@ -154,7 +154,7 @@ function aborted(signal: AbortSignal | undefined): Promise<undefined> {
  * Replays a schedule or a seed in a monitored worker thread, and returns the outcome and the trace.
  *
  * @throws TROUPE_SIM_DEFINITION if the simulation does not load or its definition is invalid.
- * @throws TROUPE_SIM_SCHEDULE if the schedule belongs to another simulation.
+ * @throws TROUPE_SIM_SCHEDULE if the schedule belongs to another simulation, or if it passes without its own setup.
  */
 export async function replayInSandbox(
   options: SandboxOptions,
@@ -169,10 +169,15 @@ export async function replayInSandbox(
       `Cannot replay the schedule in simulation ${about.name}: it was recorded for ${schedule.simulation}.`,
     );
   try {
-    const replayed = await sandbox.call((worker) =>
+    const { unused, ...replayed } = await sandbox.call((worker) =>
       worker.replay(typeof schedule === 'number' ? schedule : schedule.spans),
     );
     rethrowDefinitionError(replayed.outcome.violation);
+    if (replayed.outcome.violation === undefined && unused.length > 0)
+      throw simError(
+        'TROUPE_SIM_SCHEDULE',
+        `Cannot replay the schedule: the setup of ${about.name} no longer offers its choice of '${[...new Set(unused)].join("', '")}'. The run that passed is therefore another one. Record the schedule again.`,
+      );
     return replayed;
   } catch (error) {
     if (!(error instanceof Fatal)) throw error;

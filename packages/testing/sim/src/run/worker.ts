@@ -75,10 +75,10 @@ export interface SimulationWorker {
   /** Shrinks the failure of a seed. Returns `unlike` if the failure does not reproduce. */
   shrink(seed: number, onProgress: OnShrink): Promise<ShrunkRun | { readonly unlike: Violation }>;
   explore(options: ExploreBounds, onProgress: ExploreWatch['onProgress']): Promise<Explored>;
-  /** Traces the run of a schedule or a seed. */
+  /** Traces the run of a schedule or a seed. `unused` has the labels of the schedule's setup choices that it has not made. */
   replay(
     run: readonly Span[] | number,
-  ): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[] }>;
+  ): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[]; readonly unused: readonly string[] }>;
 }
 
 const { loader, argument, strategy, pulse: memory, isCareful } = workerData as WorkerSetup;
@@ -110,7 +110,8 @@ async function replay(run: readonly Span[] | number) {
   const tracer = new Tracer();
   const outcome = await (await runnable()).run(chooser, tracer);
   await flushLogs();
-  return { outcome, trace: tracer.events };
+  const unused = chooser instanceof ReplayingChooser ? Array.from(chooser.unusedSetup, ({ label }) => label) : [];
+  return { outcome, trace: tracer.events, unused };
 }
 
 async function shrinkSeed(
