@@ -61,7 +61,12 @@ const OTHERS = [
   ...fc.sample(sendable, repetitions(160)).filter((value) => value !== undefined),
 ];
 const VALUES = [...PLAIN, ...OTHERS];
-const UNSENDABLE = ['order 17'.match(/\d+/), { [Symbol('key')]: 1 }, Object.assign(new Map(), { added: 1 }), [() => {}]];
+const UNSENDABLE = [
+  'order 17'.match(/\d+/),
+  { [Symbol('key')]: 1 },
+  Object.assign(new Map(), { added: 1 }),
+  [() => {}],
+];
 
 const system = await createSystem(OPTIONS);
 afterAll(() => system[Symbol.asyncDispose]());
@@ -144,26 +149,39 @@ it('the calls of a protocol', async () => {
 
 const { TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast } = fixtures;
 
-describe.each([TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast] as (typeof TableOnRaft)[])('$name', (Table) => {
-  it('delivers its payloads and results, and keeps its state through a restart', async () => {
-    const options = { nodes: NODES, storage: { directory: testDirectory() }, ...(Table.name.endsWith('Pbft') && { keys }) };
-    {
+describe.each([TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast] as (typeof TableOnRaft)[])(
+  '$name',
+  (Table) => {
+    it('delivers its payloads and results, and keeps its state through a restart', async () => {
+      const options = {
+        nodes: NODES,
+        storage: { directory: testDirectory() },
+        ...(Table.name.endsWith('Pbft') && { keys }),
+      };
+      {
+        await using table = await Table.start(system, options);
+        await expectPath((value, key) => table.ask.put([key, value], PATIENT));
+        expect(await table.ask.fill(7, PATIENT)).toEqual([7, 7]);
+      }
       await using table = await Table.start(system, options);
-      await expectPath((value, key) => table.ask.put([key, value], PATIENT));
-      expect(await table.ask.fill(7, PATIENT)).toEqual([7, 7]);
-    }
-    await using table = await Table.start(system, options);
-    await expectAsMessages((_value, key) => table.ask.get(key, PATIENT));
-    expect(await table.ask.fill(8, PATIENT)).toEqual([8, 8]);
-  });
-});
+      await expectAsMessages((_value, key) => table.ask.get(key, PATIENT));
+      expect(await table.ask.fill(8, PATIENT)).toEqual([8, 8]);
+    });
+  },
+);
 
-type Placement = { readonly nodes: typeof NODES; readonly storage: { readonly directory: string; readonly create: boolean } };
+type Placement = {
+  readonly nodes: typeof NODES;
+  readonly storage: { readonly directory: string; readonly create: boolean };
+};
 
 const STORES: Record<string, (owner: System, options: Placement) => Promise<unknown>> = {
-  raft: async (owner, options) => new raft.KeyValueStore(await raft.start(owner, { ...options, machine: fixtures.StoreOnRaft })),
-  paxos: async (owner, options) => new paxos.KeyValueStore(await paxos.start(owner, { ...options, machine: fixtures.StoreOnPaxos })),
-  pbft: async (owner, options) => new pbft.KeyValueStore(await pbft.start(owner, { ...options, keys, machine: fixtures.StoreOnPbft })),
+  raft: async (owner, options) =>
+    new raft.KeyValueStore(await raft.start(owner, { ...options, machine: fixtures.StoreOnRaft })),
+  paxos: async (owner, options) =>
+    new paxos.KeyValueStore(await paxos.start(owner, { ...options, machine: fixtures.StoreOnPaxos })),
+  pbft: async (owner, options) =>
+    new pbft.KeyValueStore(await pbft.start(owner, { ...options, keys, machine: fixtures.StoreOnPbft })),
 };
 
 it.each(Object.keys(STORES))('the key-value store on %s', async (engine) => {
@@ -175,7 +193,10 @@ it.each(Object.keys(STORES))('the key-value store on %s', async (engine) => {
     using store = await open(true);
     await using _handle = store.handle;
     await expectPath(async (value, key) => {
-      const success = [{ kind: 'put', key: `both/${key}`, value }, { kind: 'get', key: `both/${key}` }] as const;
+      const success = [
+        { kind: 'put', key: `both/${key}`, value },
+        { kind: 'get', key: `both/${key}` },
+      ] as const;
       const { succeeded, results } = await store.transaction({ success }, PATIENT);
       return succeeded && results[1]?.value;
     }, rejection);

@@ -149,7 +149,8 @@ class Fork {
     if (this.#losers?.has(branch)) {
       forbidReuse(this.#runner, branch);
       // As in JavaScript, an error in `finally` replaces a result. It must not let an ended branch catch it and continue.
-      if ('thrown' in outcome && this.#outcome !== ENDED && 'value' in (this.#outcome as Outcome)) this.#outcome = outcome;
+      if ('thrown' in outcome && this.#outcome !== ENDED && 'value' in (this.#outcome as Outcome))
+        this.#outcome = outcome;
     } else if (this.#isRace || 'thrown' in outcome) this.#outcome ??= outcome;
     else this.#results.set(branch, outcome.value);
   }

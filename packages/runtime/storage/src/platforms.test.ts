@@ -60,7 +60,7 @@ vi.mock('node:fs/promises', async (original) => {
     }
     await fs.rename(from, to);
   };
-  const mkdir = async (path: string, options: object): Promise<string | undefined> => {
+  const mkdir = async (path: string, options: { recursive: true }): Promise<string | undefined> => {
     const first = await fs.mkdir(path, options);
     return first && process.platform === 'win32' ? `\\\\?\\${first}` : first;
   };

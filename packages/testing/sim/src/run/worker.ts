@@ -78,7 +78,11 @@ export interface SimulationWorker {
   /** Traces the run of a schedule or a seed. `unused` has the labels of the schedule's setup choices that it has not made. */
   replay(
     run: readonly Span[] | number,
-  ): Promise<{ readonly outcome: RunOutcome; readonly trace: readonly TracedEvent[]; readonly unused: readonly string[] }>;
+  ): Promise<{
+    readonly outcome: RunOutcome;
+    readonly trace: readonly TracedEvent[];
+    readonly unused: readonly string[];
+  }>;
 }
 
 const { loader, argument, strategy, pulse: memory, isCareful } = workerData as WorkerSetup;
