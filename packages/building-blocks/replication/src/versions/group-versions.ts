@@ -1,6 +1,12 @@
 /** The handle's side of versions: `upgrade`, `versions`, the checks of a start, and health. */
 import { addCheck, createError, type Lifetime, limitedCall, type RequestOptions } from '@troupe/service-kit';
-import { describeRange, hasVersion, mustHaveVersion, type Versions } from '@troupe/state-machine/internal';
+import {
+  describeRange,
+  type HandlerNames,
+  hasVersion,
+  mustHaveVersion,
+  type Versions,
+} from '@troupe/state-machine/internal';
 import { switchOf } from '../member-machine.ts';
 import { Upgrade, type UpgradeOptions } from './upgrade.ts';
 import { VersionGate } from './version-gate.ts';
@@ -34,12 +40,11 @@ export interface Upgradable {
   /**
    * Switches the group to the latest version of this program, at one position of the log. It waits until every member has
    * the code, rehearses `migrate`, and resolves when the switch is in the members' snapshots. It is safe to repeat. On PBFT
-   * with a roster, 2f + 1 parties must call it.
+   * with a roster, 2f + 1 parties must call it. With `dryRun`, it stops after the rehearsals.
    *
-   * @returns the version that the group runs
-   * @throws (rejects) TROUPE_VERSION_NOT_YET, TROUPE_MIGRATE_FAILED, TROUPE_SERVICE_FEATURE_UNAVAILABLE,
-   * TROUPE_OPTION_INVALID, TROUPE_SERVICE_CANCELLED, TROUPE_SERVICE_CLOSED. Nothing has changed, unless the error's kind is
-   * `outcome-unknown`.
+   * @returns the version that the group runs, or would run after a dry run
+   * @throws (rejects) TROUPE_VERSION_NOT_YET, TROUPE_MIGRATE_FAILED, TROUPE_OPTION_INVALID, TROUPE_SERVICE_CANCELLED,
+   * TROUPE_SERVICE_CLOSED. Nothing has changed, unless the error's kind is `outcome-unknown`.
    */
   upgrade(options?: UpgradeOptions): Promise<number>;
   /**
@@ -75,9 +80,35 @@ export class GroupVersions implements Upgradable {
     this.gate = new VersionGate(versions, this.#survey);
   }
 
+  /** The latest version that the group is known to run. */
+  get running(): number | undefined {
+    return this.#survey.running;
+  }
+
+  /** The handlers of a table at that version, if the members have reported them. */
+  get handlers(): HandlerNames | undefined {
+    return this.#survey.handlers;
+  }
+
+  /** Asks the members for the running version, until all have answered, the known one will do, or the time is up. */
+  async refresh(options: RequestOptions, isStale: () => boolean): Promise<void> {
+    const { lifetime } = this.#survey;
+    let isOver = false;
+    const ask = async (timeout: number): Promise<void> => {
+      for (; !isOver && !lifetime.isClosed; await lifetime.host.sleep(POLL_MILLISECONDS)) {
+        const reports = await this.#survey.all(timeout / 8);
+        const current = answersIn(reports).filter(({ isReplaying }) => !isReplaying);
+        if (!isStale() || current.length === reports.size) return;
+      }
+    };
+    // The caller has an error of its own to report.
+    await limitedCall(lifetime.host, 'a call', options, ask).catch(() => {});
+    isOver = true;
+  }
+
   async upgrade(options: UpgradeOptions = {}): Promise<number> {
     const commands = (member: string): boolean => !this.#group.hasRoster || this.#survey.local.includes(member);
-    return await new Upgrade(this.#survey, this.#versions.latest, options, commands).run();
+    return await new Upgrade(this.#survey, this.#versions, options, commands).run();
   }
 
   async versions(options: RequestOptions = {}): Promise<VersionStatus> {

@@ -25,7 +25,7 @@ export function withVersions(create: () => Companion, { ctx, machine, state, ...
   const ask = (request: object) => askCheck<SnapshotReply, object>(clientHost(ctx), ctx.self as never, request, {});
   let isTakingSnapshot = false;
 
-  /** It also drops the retained entries, because a new member may lack their code, and release 0.6 would skip the switch. */
+  /** It also drops the retained entries, because a new member may lack their code. */
   async function replaceLog(slot: number): Promise<boolean> {
     const reply = await ask({ kind: 'take-snapshot', slot });
     const saved = reply?.lastIncludedIndex ?? reply?.status?.snapshot ?? 0;

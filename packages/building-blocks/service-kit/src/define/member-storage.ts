@@ -30,6 +30,8 @@ export interface StoreChecks {
   attachmentsOf(store: LogStore): Uint8Array[];
   /** Writes such a value to a store that is being restored or rebuilt. It may come from any of several members. */
   adopt(store: LogStore, attachment: Uint8Array): void;
+  /** Called when a store has been filled from a backup. */
+  onRestored?(store: LogStore): void;
 }
 
 const FORMAT = 1;
@@ -66,6 +68,7 @@ export async function restoreLog(
     await volume.sync();
   }
   if (checks !== undefined) adoptingLog({} as Core<Member>, store, checks).load();
+  checks?.onRestored?.(store);
   store.write({ values: { started: Uint8Array.of(1) } });
 }
 

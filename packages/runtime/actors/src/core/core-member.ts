@@ -4,6 +4,7 @@
  */
 
 import { type Core, type CoreShape, isTroupeError, type NodeId, type Ticks } from '@troupe/protocol';
+import { isFinalFailure } from '@troupe/protocol/internal';
 import type { Context } from '../api/context.ts';
 import { actorError, Refusal } from '../errors.ts';
 import type { Down } from '../lifecycle/reason.ts';
@@ -112,8 +113,12 @@ export class CoreMember<S extends GroupShape> {
     if (typeof envelope !== 'object' || envelope === null || (this.refusal !== undefined && !this.keepsMessages))
       return;
     const { process: running } = this;
-    if (running?.isReady === true) running.message(envelope.from, envelope.message);
-    else this.defer('message', envelope);
+    if (running?.isReady !== true) return this.defer('message', envelope);
+    try {
+      running.message(envelope.from, envelope.message);
+    } catch (error) {
+      this.failWith(error);
+    }
   }
 
   /**
@@ -133,8 +138,12 @@ export class CoreMember<S extends GroupShape> {
         request,
         `The request is nested more than ${REQUEST_DEPTH_MAX} levels deep. Flatten it, for example into an array of nodes.`,
       );
-    if (running?.isReady === true) running.request(request);
-    else this.defer('request', request);
+    if (running?.isReady !== true) return this.defer('request', request);
+    try {
+      running.request(request);
+    } catch (error) {
+      this.failWith(error);
+    }
   }
 
   /** @throws TROUPE_REFUSED if the subscriber has no `indication` handler */
@@ -190,8 +199,14 @@ export class CoreMember<S extends GroupShape> {
       this.process?.run(step);
     } catch (error) {
       if (this.process !== undefined) this.process.failure = error;
-      throw asFailure(error);
+      this.failWith(asFailure(error));
     }
+  }
+
+  /** Leaves the error to the supervisor, unless a restart would only repeat it. */
+  private failWith(error: unknown): void {
+    if (!isFinalFailure(error)) throw error;
+    this.reject(error, 'a group member stopped participating: a restart would repeat its failure');
   }
 
   async stopped(): Promise<void> {
