@@ -26,6 +26,12 @@ export const bugs: readonly MutationBug[] = [
   mutationBug('skipped-switch', 'a member that lacks the code skips the switch', {
     [VERSIONS]: [HAS_NO_EFFECT, `${HAS_NO_EFFECT} || entry.to > versions.latest`],
   }),
+  mutationBug('early-deletion', 'oldestNeeded allows deleting previous before the switch is in a snapshot', {
+    'replication/src/versions/member-versions.ts': ['record?.oldestNeeded ?? origin', 'current'],
+  }),
+  mutationBug('switching-dry-run', 'a dry run makes the switch', {
+    'replication/src/versions/upgrade.ts': ['this.#options.dryRun && !this.#hasSwitched', 'false'],
+  }),
   mutationBug('unchecked-consent', 'a replica of PBFT does not check the signatures of a switch', {
     'pbft/src/service/switch-certificate.ts': ['signersOf(verifier, group, entry).length >= group.quorum', 'true'],
   }),

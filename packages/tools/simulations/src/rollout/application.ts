@@ -7,7 +7,7 @@ import { createRoster, type KeySet } from '@troupe/pbft/service';
 import { isTroupeError } from '@troupe/protocol';
 import type { ProcessMain, ProcessWorld } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import { type Bank, kindsOn, observeCommands, open, type Program } from './programs.ts';
+import { type Bank, kindsOn, observe, open, type Program } from './programs.ts';
 import { Reference } from './reference.ts';
 
 export const REPLICAS: readonly string[] = ['a', 'b', 'c', 'd'];
@@ -29,6 +29,12 @@ export class Run {
   readonly reference: Reference;
   /** The oldest version that a store may need, as far as `versions` has shown. */
   oldestNeeded: number;
+  /** The member that is being removed or replaced. `versions` no longer covers its store. */
+  change:
+    | { readonly member: string; readonly method: 'removeMember' | 'replaceMember'; readonly oldestNeeded: number }
+    | undefined;
+  /** The member at which `migrate` to a version ends its thread, during one call of `upgrade`. */
+  fatal: { readonly member: string; readonly version: number; exits: number } | undefined;
   readonly reached: Set<string> = new Set();
   isComplete = false;
 
@@ -46,11 +52,23 @@ export class Run {
     this.oldestNeeded = 1;
   }
 
+  oldestNeededBy(process: string): number {
+    return this.change?.member === process ? this.change.oldestNeeded : this.oldestNeeded;
+  }
+
+  isFatal(process: string, version: number): boolean {
+    const { fatal } = this;
+    if (fatal?.member !== process || fatal.version !== version) return false;
+    // One rehearsal may be left from an earlier call.
+    if (++fatal.exits > 2) this.reference.fail(`upgrade repeats the rehearsal that ends ${process}`);
+    return true;
+  }
+
   /** @throws any error that is not a `TROUPE_VERSION_MISSING` */
   onVersionMissing(process: string, { oldest, latest }: Program, error: unknown): void {
     if (!isTroupeError(error, 'TROUPE_VERSION_MISSING')) throw error;
     if (latest < this.reference.possible) this.reached.add('a start with too old a program is rejected');
-    else if (oldest > this.oldestNeeded) this.reached.add('a start without a needed previous is rejected');
+    else if (oldest > this.oldestNeededBy(process)) this.reached.add('a start without a needed previous is rejected');
     else this.reference.fail(`${process} has all versions that it can need, but its start failed: ${error.message}`);
   }
 }
@@ -66,7 +84,7 @@ export type World = ProcessWorld<Record<string, Application>, Run>;
 
 export const main: ProcessMain<Application, Run> = async ({ name, observed: run, sleep }) => {
   const program = run.programs.get(name) as Program;
-  observeCommands(name, run.reference);
+  observe({ process: name, reference: run.reference, isFatal: (version) => run.isFatal(name, version) });
   const system = await despiteFaults(sleep, () => createSystem(systemOptionsOf(run, name)));
   try {
     const method = name === OLD_CLIENT ? 'attach' : 'start';
@@ -103,6 +121,10 @@ function optionsOf({ engine, members, hasRoster }: Run, name: string): object {
 }
 
 const FAULT_KINDS = ['unavailable', 'not-running', 'outcome-unknown', 'timeout', 'closed', 'overloaded'];
+
+export function unlessFault(error: unknown): undefined {
+  if (!isFault(error)) throw error;
+}
 
 /** Whether an injected fault explains an error. */
 export function isFault(error: unknown): boolean {

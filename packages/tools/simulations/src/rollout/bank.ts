@@ -29,21 +29,23 @@ interface Version {
 const VERSIONS: readonly Version[] = [
   {
     unit: 'euros',
-    commands: { deposit: (euros, id) => 3 * euros + id, bonus: (euros) => euros + 1 },
-    reads: ['audit'],
+    commands: { round: (euros) => euros + 4, deposit: (euros, id) => 3 * euros + id, bonus: (euros) => euros + 1 },
+    reads: ['count', 'audit'],
   },
   {
     unit: 'cents',
-    commands: { deposit: (cents, id) => 5 * cents + id, interest: (cents) => 2 * cents },
-    reads: ['audit', 'statement'],
+    commands: { count: (cents) => cents + 6, deposit: (cents, id) => 5 * cents + id, interest: (cents) => 2 * cents },
+    reads: ['round', 'audit', 'statement'],
   },
   {
     unit: 'points',
-    commands: { deposit: (points, id) => 7 * points + id, fee: (points) => points + 9 },
-    reads: ['audit', 'statement', 'ranking'],
+    commands: { round: (points) => points + 8, deposit: (points, id) => 7 * points + id, fee: (points) => points + 9 },
+    reads: ['count', 'audit', 'statement', 'ranking'],
   },
 ];
 
+/** Each version moves these between its commands and its reads. Only the clients of a table call them. */
+export const MOVING: readonly string[] = ['round', 'count'];
 export const LATEST: number = VERSIONS.length;
 const MODULUS = 1_000_003;
 
@@ -51,7 +53,7 @@ const at = (version: number): Version => VERSIONS[version - 1] as Version;
 
 export const commandsOf = (version: number): string[] => Object.keys(at(version).commands);
 export const readsOf = (version: number): readonly string[] => at(version).reads;
-export const isRead = (handler: string): boolean => readsOf(LATEST).includes(handler);
+export const isRead = (handler: string, version: number = LATEST): boolean => readsOf(version).includes(handler);
 
 /** Returns the first version that has a handler. */
 export function firstVersionWith(handler: string): number {

@@ -30,6 +30,9 @@ export async function forgeSwitch(system: System, to: number): Promise<boolean> 
   const signatures = [...REPLICAS, FORGER, FORGER].map((replica) => [replica, signature]);
   const replicas = await findMembers<never>(host, { protocol: 'pbft', group: GROUP });
   const connection = new Connection(host, replicas, { ...SETTINGS, client: CLIENT }, cryptographyFor(CLIENT), {
+    // After a member change, the forger's keys are outdated, and its request has no effect.
+    cryptographyFor: () => cryptographyFor(CLIENT),
+    onMoved() {},
     onRejected() {},
     onWithdrawn() {},
   });

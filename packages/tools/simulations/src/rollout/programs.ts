@@ -5,7 +5,7 @@ import { defineReplicated, type Replication, replicated, type Upgradable } from 
 import * as paxos from '@troupe/paxos/service';
 import * as pbft from '@troupe/pbft/service';
 import * as raft from '@troupe/raft/service';
-import type { RequestOptions } from '@troupe/service-kit';
+import type { MemberChanges, RequestOptions } from '@troupe/service-kit';
 import * as bank from './bank.ts';
 import type { Reference } from './reference.ts';
 
@@ -25,7 +25,7 @@ type Machine = raft.StateMachine<bank.State, bank.Call, bank.Call, Reply, Reply>
 type Send = (call: bank.Call, options: RequestOptions) => Promise<Reply>;
 
 /** What the handles of all engines have in common. */
-interface Handle extends Upgradable {
+interface Handle extends Upgradable, MemberChanges {
   readonly ask: Readonly<Record<string, Send>>;
   readonly propose: Send;
   readonly read: Send;
@@ -37,7 +37,8 @@ interface Service {
 }
 
 export interface Bank {
-  readonly handle: Upgradable;
+  /** A broadcast cannot change its members. */
+  readonly handle: Upgradable & MemberChanges;
   readonly send: Send;
 }
 
@@ -55,8 +56,18 @@ const ENGINES = {
 };
 export const NAME = 'RolloutBank';
 
+interface Observer {
+  readonly process: string;
+  readonly reference: Reference;
+  /** Whether `migrate` to a version must end its thread. */
+  isFatal(version: number): boolean;
+}
+
+/** The exit code of a `migrate` that stands for one that runs out of memory. */
+export const FATAL_MIGRATE = 134;
+
 /** Handlers have no access to the run, so they find it by their process. */
-const observers = new WeakMap<object, { readonly process: string; readonly reference: Reference }>();
+const observers = new WeakMap<object, Observer>();
 const launcher = (): object => currentProcess()?.launcher as object;
 
 function run(version: number, state: bank.State, call: bank.Call): Reply {
@@ -72,7 +83,11 @@ function run(version: number, state: bank.State, call: bank.Call): Reply {
 /** Returns the options that make a version follow the one before it. */
 function following(version: number, previous: unknown): object {
   if (previous === undefined) return { version };
-  return { version, previous, migrate: (old: bank.State) => bank.migrate(version, old) };
+  const migrate = (old: bank.State): bank.State => {
+    if (observers.get(launcher())?.isFatal(version)) process.exit(FATAL_MIGRATE);
+    return bank.migrate(version, old);
+  };
+  return { version, previous, migrate };
 }
 
 function tableOf(version: number, previous: unknown): unknown {
@@ -138,9 +153,9 @@ for (const engine of ALL_ENGINES)
         SERVICES.set(keyOf(program), define(program));
       }
 
-/** Reports every command that the calling process runs to the reference. */
-export function observeCommands(process: string, reference: Reference): void {
-  observers.set(launcher(), { process, reference });
+/** Reports every command and `migrate` that the calling process runs. */
+export function observe(observer: Observer): void {
+  observers.set(launcher(), observer);
 }
 
 export async function open(system: System, program: Program, method: keyof Service, options: object): Promise<Bank> {

@@ -15,6 +15,8 @@ const FINDINGS: Record<string, readonly [engine: string, message: string]> = {
   'replay-with-new-code': ['paxos', 'upgrade was not called'],
   'repeated-switch': ['broadcast', 'the plain object has'],
   'skipped-switch': ['raft', 'the plain object has'],
+  'early-deletion': ['raft', 'has all versions that it can need'],
+  'switching-dry-run': ['broadcast', 'upgrade was not called'],
   'unchecked-consent': ['pbft', 'upgrade was not called'],
 };
 

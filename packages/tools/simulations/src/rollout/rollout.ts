@@ -1,6 +1,6 @@
 /**
- * An operator deploys new versions of a replicated machine or table while clients call it, with rollbacks, switches and
- * the usual faults. Every command that a member runs, every result and every read is compared with a plain object.
+ * An operator deploys new versions of a replicated machine or table while clients call it, with rollbacks, switches,
+ * member changes and the usual faults. Every command that a member runs, every result and every read is compared with a plain object.
  */
 import type { Replication } from '@troupe/compose/service';
 import type { ProcessSimulation } from '@troupe/sim';
@@ -9,7 +9,7 @@ import { type Application, main, OLD_CLIENT, REPLICAS, Run, type World } from '.
 import { commandsOf, LATEST, readsOf } from './bank.ts';
 import { Clients } from './clients.ts';
 import { Operator } from './operator.ts';
-import { ALL_ENGINES } from './programs.ts';
+import { ALL_ENGINES, FATAL_MIGRATE } from './programs.ts';
 
 export type RolloutSimulation = ProcessSimulation<Record<string, Application>, Run>;
 
@@ -22,7 +22,20 @@ const CONDITIONS = [
   'the group reaches its third version',
   'a start with too old a program is rejected',
   'a start without a needed previous is rejected',
+  'a moved handler answers',
+  'a dry run passes',
+  'upgrade reports that migrate has ended a thread',
+  'previous is deleted as soon as oldestNeeded allows',
 ];
+
+const REMOVED = 'a member is removed during an upgrade';
+const REPLACED = 'a member is replaced during an upgrade';
+const ENGINE_CONDITIONS: Readonly<Record<Replication, readonly string[]>> = {
+  raft: [REMOVED, REPLACED],
+  paxos: [REMOVED, REPLACED],
+  pbft: [REPLACED, 'a forged switch is ordered'],
+  broadcast: [],
+};
 
 async function rollOut(world: World): Promise<void> {
   const run = world.observed;
@@ -58,7 +71,7 @@ async function compareFinalStates(world: World, clients: Clients, latest: number
 }
 
 function rolloutOn(name: string, engines: readonly Replication[]): RolloutSimulation {
-  const conditions = engines.includes('pbft') ? [...CONDITIONS, 'a forged switch is ordered'] : CONDITIONS;
+  const conditions = new Set([...CONDITIONS, ...engines.flatMap((engine) => ENGINE_CONDITIONS[engine])]);
   return withLogCheck<Record<string, Application>, Run>({
     name,
     nodeApis: 'simulate',
@@ -75,12 +88,14 @@ function rolloutOn(name: string, engines: readonly Replication[]): RolloutSimula
       'the group behaves like a plain object that switches at the same position': ({ observed }) =>
         observed.reference.violation ?? true,
       'no process fails': ({ exits }) => {
-        const failed = exits.find(({ reason }) => reason === 'failed');
+        const failed = exits.find(
+          ({ reason, error }) => reason === 'failed' && !`${error}`.includes(`exit(${FATAL_MIGRATE})`),
+        );
         return failed === undefined || `${failed.process}: ${failed.error}`;
       },
     },
     eventually: { 'every member runs the last version, with the final state': ({ observed }) => observed.isComplete },
-    sometimes: Object.fromEntries(conditions.map((each) => [each, ({ observed }) => observed.reached.has(each)])),
+    sometimes: Object.fromEntries([...conditions].map((each) => [each, ({ observed }) => observed.reached.has(each)])),
   });
 }
 
