@@ -1,8 +1,8 @@
 /** Exports for the command line. They may change in any release. */
 
 export { LIMITS } from './benchmark.ts';
-export { type Baseline, baselinesIn, compared } from './compare.ts';
+export { type Baseline, baselinesIn } from './compare.ts';
 export { htmlReport } from './html-report.ts';
 export type { Result } from './result.ts';
 export { type Sweep, sweep } from './sweep.ts';
-export { textReport } from './text-report.ts';
+export { regressionsIn, textReport } from './text-report.ts';

@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { type Baseline, compared, worseFigures } from './compare.ts';
 import type { Failure, Job, JobMessage, Phase } from './job.ts';
 import { timedOut } from './load.ts';
 import type { Result } from './result.ts';
@@ -22,6 +23,10 @@ export interface Sweep extends Pick<Job, 'module' | 'name' | 'directory' | 'seco
   readonly concurrency: readonly (number | undefined)[];
   readonly payload: readonly number[];
   readonly rate: readonly (number | null)[];
+  /** The results to compare with. */
+  readonly baselines: readonly Baseline[] | undefined;
+  /** How many more times a benchmark is measured while one of its figures is worse every time. */
+  readonly confirmations: number;
   /** Ends the sweep early. The current measurement is still checked and yielded. */
   readonly signal: AbortSignal;
   readonly progress: ((line: string) => void) | undefined;
@@ -41,14 +46,29 @@ export async function* sweep(options: Sweep): AsyncGenerator<Result> {
   let names: readonly (string | undefined)[] = [options.name];
   for (const settings of combinations(options))
     for (let at = 0; at < names.length && !signal.aborted; at++) {
-      if (directory !== undefined) mkdirSync(directory);
-      const done = await runJob({ module, name: names[at], directory, seconds, timeoutSeconds, ...settings }, options);
-      if (directory !== undefined) rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+      const done = await measure({ module, name: names[at], directory, seconds, timeoutSeconds, ...settings }, options);
       if (done === undefined) return;
       if (options.name === undefined) names = done.names;
       yield done.result;
       if (done.result.problem !== undefined) return;
     }
+}
+
+/** Measures and compares one benchmark. A busy machine can slow down a whole process, which only another one reveals. */
+async function measure(job: Job, options: Sweep): Promise<Done | undefined> {
+  const { baselines, confirmations, signal, progress } = options;
+  let previous: Done | undefined;
+  for (let left = confirmations; ; left--) {
+    if (job.directory !== undefined) mkdirSync(job.directory);
+    const done = await runJob(job, options);
+    if (job.directory !== undefined) rmSync(job.directory, { recursive: true, force: true, maxRetries: 3 });
+    if (done === undefined || baselines === undefined) return done ?? previous;
+    const result = compared(done.result, baselines, previous?.result);
+    previous = { ...done, result };
+    if (left === 0 || signal.aborted || result.problem !== undefined || worseFigures(result).length === 0)
+      return previous;
+    progress?.(`${result.benchmark}: Worse than before, so measuring again`);
+  }
 }
 
 function* combinations(lists: Sweep): Generator<Pick<Job, 'nodes' | 'payload' | 'concurrency' | 'rate'>> {
