@@ -1,3 +1,6 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { testDirectory } from '@troupe/test/directories';
 import { expect, it, vi } from 'vitest';
 import { programsOf, TROUPE } from './guides.fixture.ts';
 
@@ -22,6 +25,16 @@ it.each([
   ['docs/guides/writing-a-core.md', 'stacked.ts', ['5']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
   expect(programsOf(page)([program])).toEqual(lines);
+});
+
+it('the pool limits one call, and reports its statistics', () => {
+  expect(programsOf('docs/guides/from-comlink-and-piscina.md')(['watch.ts'])).toEqual([
+    '2',
+    'TROUPE_COMPUTE_LOST 168',
+    expect.stringMatching(/^mean wait: [1-9]\d* µs$/),
+    expect.stringMatching(/^mean run: [1-9]\d* µs$/),
+    expect.stringMatching(/^utilization: \d+%$/),
+  ]);
 });
 
 it('the workflow runs each step once, and prints its result', () => {
@@ -82,19 +95,22 @@ it('the protocols of the guide pass their simulation, and keep their data', { ta
   expect([...runCore(['stacked.ts']), ...runCore(['stacked.ts'])]).toEqual(['5', '10']);
 });
 
-it('the benchmark of the guide passes its check', { tags: 'full' }, () => {
-  const lines = programsOf('docs/guides/benchmarking.md')([
-    TROUPE,
-    'bench',
-    './bench.ts',
-    '--seconds',
-    '0.1',
-    '--json',
-  ]);
-  expect(JSON.parse(lines.join(''))).toMatchObject({
-    ok: true,
-    results: [{ benchmark: 'counter' }],
-  });
+it('the benchmark of the guide passes its check, and fails a build only if it is slower', { tags: 'full' }, () => {
+  const run = programsOf('docs/guides/benchmarking.md');
+  const bench = [TROUPE, 'bench', './bench.ts', '--seconds', '0.1', '--json'];
+  const report = JSON.parse(run(bench).join(''));
+  expect(report).toMatchObject({ ok: true, results: [{ benchmark: 'counter' }] });
+  const before = join(testDirectory(), 'before.json');
+  const { benchmark, nodes, concurrency, payload, rate, storage } = report;
+  for (const [operationsPerSecond, exitCode] of [
+    [1e-6, 0],
+    [1e12, 1],
+  ]) {
+    const results = [{ benchmark, nodes, concurrency, payload, rate, storage, operationsPerSecond }];
+    writeFileSync(before, JSON.stringify({ version: 1, results }));
+    const lines = run([...bench, '--compare', before, '--fail-on', 'worse'], exitCode);
+    expect(JSON.parse(lines.join('')).failedOn).toEqual(exitCode ? [expect.stringContaining('throughput')] : undefined);
+  }
 });
 
 it('the explorer finds two owners', { tags: 'full' }, () => {

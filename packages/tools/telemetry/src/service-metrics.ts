@@ -1,6 +1,6 @@
-/** The metrics of health and of services. Each service reports samples under these names to its node's registry. */
+/** The metrics of health, the task pool and services. Each service reports samples under these names to its node's registry. */
 
-import type { HealthPart } from '@troupe/actors';
+import type { Counters, HealthPart } from '@troupe/actors';
 import { SERIES_BUCKETS } from '@troupe/actors/host';
 import { histogram, type Metric, type Sample } from './metric.ts';
 
@@ -38,6 +38,14 @@ const ofProcess = (name: string, field: 'isLive' | 'isReady', help: string): Met
   samples: ({ health }) => (health === undefined ? [] : [{ value: Number(health[field]) }]),
 });
 
+/** Only the main node has the task pool, and only it reports health. */
+const ofPool = (name: string, counter: keyof Counters, help: string): Metric => ({
+  name,
+  type: 'gauge',
+  help,
+  samples: ({ health, counters }) => (health === undefined ? [] : [{ value: counters[counter] }]),
+});
+
 export const SERVICE_METRICS: readonly Metric[] = [
   ofProcess('troupe.health.live', 'isLive', '1 if the process is live, otherwise 0.'),
   ofProcess('troupe.health.ready', 'isReady', '1 if the process is ready, otherwise 0.'),
@@ -52,6 +60,12 @@ export const SERVICE_METRICS: readonly Metric[] = [
       })),
   },
   reported('troupe.handlers.stuck', 'gauge', 'Handlers that have been awaiting for too long.'),
+  ofPool('troupe.tasks.waiting', 'tasksWaiting', 'Tasks that wait for a thread of the pool.'),
+  ofPool('troupe.tasks.running', 'tasksRunning', 'Tasks that have a thread of the pool.'),
+  ofPool('troupe.pool.threads', 'poolThreads', 'Threads of the task pool.'),
+  ofPool('troupe.pool.utilization', 'poolUtilization', 'The share of its capacity that the pool has used so far.'),
+  reported('troupe.task.wait.duration', 'histogram', 'The time from when a task reaches the pool until it starts.'),
+  reported('troupe.task.run.duration', 'histogram', 'The time from the start of a task until it ends.'),
   ofGroups('troupe.group.members', 'Members that count towards the majority.', ({ members }) => members.length),
   ofGroups('troupe.group.members.available', 'Members that answer and work.', ({ available }) => available.length),
   ofGroups('troupe.group.has_majority', '1 if enough members are available.', ({ hasMajority }) =>

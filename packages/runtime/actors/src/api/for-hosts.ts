@@ -11,7 +11,8 @@ export {
   hostProcesses,
   type SystemLauncher,
 } from '../cluster/hosted-process.ts';
-export type { ComputePool } from '../compute/compute.ts';
+export type { ComputePool, WorkListener } from '../compute/compute.ts';
+export { timeLimit } from '../compute/task.ts';
 export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
@@ -38,6 +39,7 @@ export type { Alarm, AsyncScope, Choose, Clock, Transport, Turns } from '../host
 export type { Extension, KernelListener } from '../kernel/extension.ts';
 /** The kernel as an extension sees it, without the types of other extensions. */
 export type { Kernel as BareKernel } from '../kernel/kernel.ts';
+export type { PoolCounters } from '../kernel/stats.ts';
 export { type Timer, Timers } from '../kernel/timers.ts';
 export { checkResource, ResourceSet } from '../lifecycle/resource.ts';
 export { Shutdown } from '../lifecycle/shutdown.ts';

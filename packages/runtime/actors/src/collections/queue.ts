@@ -16,6 +16,11 @@ export class Queue<T> {
     this.items[(this.head + this.size++) & this.mask] = item;
   }
 
+  /** Returns the oldest item. The queue must not be empty. */
+  peek(): T {
+    return this.items[this.head] as T;
+  }
+
   /** Removes the oldest item. The queue must not be empty. */
   shift(): T {
     const item = this.items[this.head] as T;

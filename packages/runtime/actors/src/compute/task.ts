@@ -4,7 +4,7 @@
  */
 
 import { reserveName } from '../definition/definition-names.ts';
-import { described } from '../diagnostics/option.ts';
+import { described, optionInvalid } from '../diagnostics/option.ts';
 import { actorError, OF_ANOTHER_COPY } from '../errors.ts';
 
 declare const types: unique symbol;
@@ -22,21 +22,32 @@ export interface Task<I, O> {
 
 // biome-ignore lint/suspicious/noExplicitAny: any task at all
 export type AnyTask = Task<any, any>;
-/** The input argument of `ctx.compute`. It is optional if the task takes no input. */
-export type TaskInput<I> = unknown extends I ? [input?: undefined] : undefined extends I ? [input?: I] : [input: I];
+
+/** Options of `ctx.compute`. */
+export interface TaskOptions {
+  /**
+   * How long this task may run, in milliseconds, or false for no limit.
+   *
+   * @default the system's `compute.hangTimeout`
+   */
+  readonly hangTimeout?: number | false;
+}
 
 /** Options of `system.compute`. */
-export interface ComputeOptions {
+export interface ComputeOptions extends TaskOptions {
   /** Cancels the task, which then rejects with TROUPE_COMPUTE_CANCELLED. */
   readonly signal?: AbortSignal;
 }
 
 /** The arguments of `system.compute` after the task: the input, and then the options. */
-export type TaskArguments<I> = unknown extends I
-  ? [input?: undefined, options?: ComputeOptions]
+export type TaskArguments<I, Options = ComputeOptions> = unknown extends I
+  ? [input?: undefined, options?: Options]
   : undefined extends I
-    ? [input?: I, options?: ComputeOptions]
-    : [input: I, options?: ComputeOptions];
+    ? [input?: I, options?: Options]
+    : [input: I, options?: Options];
+
+/** The arguments of `ctx.compute` after the task. The input is optional if the task takes none. */
+export type TaskInput<I> = TaskArguments<I, TaskOptions>;
 
 type Run = (input: unknown) => unknown;
 
@@ -91,6 +102,13 @@ export function defineTask<I, O>(
   const task = new DefinedTask(url, name, run as Run);
   tasks.set(key, task);
   return task as unknown as Task<I, Awaited<O>>;
+}
+
+/** Converts a `hangTimeout` to milliseconds, or to Infinity for no limit. @throws TROUPE_OPTION_INVALID */
+export function timeLimit(option: string, value: unknown): number {
+  if (value === false) return Infinity;
+  if (typeof value === 'number' && value > 0) return value;
+  throw optionInvalid(option, 'a positive number of milliseconds, or false', value);
 }
 
 /** Returns the function of a task, if its module has been loaded in this thread. */

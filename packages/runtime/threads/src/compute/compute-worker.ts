@@ -5,11 +5,10 @@
  * task's module would import a second copy of Troupe. A dynamic import always loads the ES module.
  */
 
-import type { WorkBytes } from '@troupe/actors';
-import type { PostedOrder } from './start-flag.ts';
+import type { ThreadReply, ThreadRequest } from './thread-request.ts';
 
 const loading = import('./compute-task.ts');
 
-export async function work(order: PostedOrder): Promise<WorkBytes | undefined> {
-  return (await loading).work(order);
+export async function work(request: ThreadRequest): Promise<ThreadReply> {
+  return (await loading).work(request);
 }

@@ -22,7 +22,8 @@ export interface LateErrorReport {
 const GRACE: Milliseconds = 30_000;
 
 interface TaskRun {
-  readonly name: string;
+  /** Undefined for an import. */
+  readonly name: string | undefined;
   hasFailed: boolean;
   grace: NodeJS.Timeout | undefined;
 }
@@ -39,8 +40,8 @@ export class LateErrors {
     });
   }
 
-  /** Runs a task in an async context that identifies it. */
-  async run<T>(name: string, task: () => Promise<T>): Promise<T> {
+  /** Runs a task or an import in an async context that identifies it. */
+  async run<T>(name: string | undefined, task: () => Promise<T>): Promise<T> {
     const run: TaskRun = (this.running = { name, hasFailed: false, grace: undefined });
     try {
       return await this.context.run(run, task);

@@ -2,6 +2,7 @@
 
 import type { ResourceLimits } from 'node:worker_threads';
 import { type Milliseconds, mustHaveOnly, optionInvalid } from '@troupe/actors';
+import { timeLimit } from '@troupe/actors/host';
 import { checkedLimits } from '../runtime/resource-limits.ts';
 
 /** Options for the pool of threads that runs compute tasks. */
@@ -32,7 +33,8 @@ export interface ComputePoolOptions {
   readonly resourceLimits?: ResourceLimits;
   /**
    * How long a task may run, in milliseconds. It then fails with `TROUPE_COMPUTE_LOST`, and its thread is terminated.
-   * The time includes the task's `await`s, but not its wait for a thread or the import of its module.
+   * The time includes the task's `await`s, but not its wait for a thread or the import of its module. A call can
+   * override it.
    *
    * @default false, which sets no limit
    */
@@ -46,7 +48,8 @@ export interface PoolSettings {
   readonly queueMax: number;
   readonly hasQueueMax: boolean;
   readonly resourceLimits: ResourceLimits | undefined;
-  readonly hangTimeout: Milliseconds | undefined;
+  /** Infinity if there is no limit. */
+  readonly hangTimeout: Milliseconds;
 }
 
 const QUEUE_MAX_DEFAULT = 4_096;
@@ -59,15 +62,13 @@ export function poolSettings(options: ComputePoolOptions, cores: number): PoolSe
   const threads = positive('compute.threads', options.threads ?? Math.max(cores, threadsMin ?? 1));
   if (threadsMin !== undefined && threadsMin > threads)
     throw optionInvalid('compute.threadsMin', `at most compute.threads (${threads})`, threadsMin);
-  if (hangTimeout !== false && (typeof hangTimeout !== 'number' || !(hangTimeout > 0)))
-    throw optionInvalid('compute.hangTimeout', 'a positive number of milliseconds, or false', hangTimeout);
   return {
     threads,
     threadsMin,
     queueMax: positive('compute.queueMax', options.queueMax ?? QUEUE_MAX_DEFAULT),
     hasQueueMax: options.queueMax !== undefined,
     resourceLimits: resourceLimits === undefined ? undefined : checkedLimits('compute.resourceLimits', resourceLimits),
-    hangTimeout: hangTimeout === false ? undefined : hangTimeout,
+    hangTimeout: timeLimit('compute.hangTimeout', hangTimeout),
   };
 }
 

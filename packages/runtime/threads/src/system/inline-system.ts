@@ -16,6 +16,7 @@ import {
   type SystemNetwork,
   type SystemOptions,
 } from '@troupe/actors';
+import { Monitor } from '@troupe/actors/host';
 import { PiscinaPool } from '../compute/compute-pool.ts';
 import type { ComputePoolOptions } from '../compute/pool-options.ts';
 import { nodeHost } from '../host/node-host.ts';
@@ -58,7 +59,7 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
   // Keep the process alive until the system is stopped or unref'd. This comes last, so invalid options leave no timer.
   const keepAlive = setInterval(() => {}, 2 ** 30);
   failWithSystem(system);
-  compute.warmUp();
+  compute.open(kernel.use(Monitor));
   return system;
 }
 
