@@ -58,6 +58,18 @@ export async function findStore(query: Query, table: string): Promise<Found> {
   return (await query(text, `${table}_${GROUPS.records.marker}`))[0] as Found;
 }
 
+/** Resolves with the names of the stores on the `search_path` that the role may read. */
+export async function listStores(query: Query): Promise<string[]> {
+  const rows = await query<{ name: string }>(`SELECT records.relname AS name FROM pg_class AS records
+    JOIN pg_attribute ON attrelid = records.oid AND attname = 'due_at'
+    WHERE records.relkind = 'r' AND pg_table_is_visible(records.oid) AND has_table_privilege(records.oid, 'SELECT')
+      AND (SELECT count(*) FROM pg_class AS part WHERE part.relnamespace = records.relnamespace
+        AND part.relname IN (records.relname || '_shards', records.relname || '_${GROUPS.records.marker}')
+        AND has_table_privilege(part.oid, 'SELECT')) = 2
+    ORDER BY 1`);
+  return rows.map(({ name }) => name);
+}
+
 /** Creates a group of tables if it is missing. @throws (rejects) TROUPE_ENTITY_STORE_VERSION */
 export async function prepareTables(
   query: Query,

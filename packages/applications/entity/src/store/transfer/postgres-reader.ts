@@ -57,6 +57,8 @@ const boundsOf = (prefix: string): Buffer[] => [textBytes(prefix), afterPrefix(t
 
 export class PostgresReader implements StoreReader {
   kind: ServiceKind = 'entity';
+  /** False until a service has opened the store, whose `kind` is then unknown. */
+  isUsed = false;
   private readonly table: string;
   private readonly query: Query;
   private readonly close: () => Promise<void>;
@@ -249,7 +251,9 @@ export class PostgresReader implements StoreReader {
     this.has.items = await this.hasGroup('item_version');
     this.has.staged = await this.hasGroup('staged_format');
     const identity = await this.record(IDENTITY);
-    this.kind = identity ? (decodeIdentity(identity).kind as ServiceKind) : namespaceOf((await this.types())[0] ?? '');
+    const [type] = identity ? [] : await this.types();
+    this.kind = identity ? (decodeIdentity(identity).kind as ServiceKind) : namespaceOf(type ?? '');
+    this.isUsed = (identity ?? type) !== undefined;
   }
 
   private async hasGroup(suffix: string): Promise<boolean> {
