@@ -27,13 +27,15 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_REPLY_DISCARDED:
     'A call with this `requestId` has already been applied, but its reply was discarded because the entity was erased, or keeps only 256 KiB of replies. Do not repeat the call. Read the state instead.',
   TROUPE_ENTITY_OUT_OF_ORDER:
-    'A call from the gateway arrived before an earlier call of the same client had been applied. The gateway sends it again by itself.',
+    'A call arrived before an earlier one that it must follow had been applied. Troupe sends it again by itself.',
   TROUPE_ENTITY_UNREADABLE:
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
-    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler put an item or appended an event after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
+    'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler changed it after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
   TROUPE_ENTITY_TELL_INVALID:
     "A tell could not be tied to a running handler, and was not sent. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
+  TROUPE_ENTITY_TELL_AMBIGUOUS:
+    'A step or a job repeated a tell that a failed attempt may have undone with a later call. The tell was applied once, and the run is parked or the job is a dead letter. Check the entity, and retry or requeue it. Make the same calls in every attempt, or use `ask` or `send`.',
   TROUPE_ENTITY_REQUEST_ID_CONFLICT:
     'The entity has already applied a call with this `requestId` and another payload. This call changed nothing. Give each call its own id, and repeat a call only with the same payload.',
   TROUPE_ENTITY_HAS_SET_ASIDE:

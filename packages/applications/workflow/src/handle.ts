@@ -3,7 +3,7 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityRef } from '@troupe/entity';
 import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
-import { askOrStage, cancelledSend, followStaged, tellInTransaction } from '@troupe/entity/internal';
+import { askOrStage, cancelledSend, type DirectCalls, followStaged, tellInTransaction } from '@troupe/entity/internal';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import {
   checkRequestOptions,
@@ -310,7 +310,11 @@ export class Workflows extends EntityServiceHandle {
       if (transaction !== undefined) return await tellInTransaction(owner, transaction, tell).then(() => ({ id }));
       const start = { workflow: this.#nameOf(workflow), id, ...payload };
       const checks = options.id === undefined ? undefined : repeatChecks(start, (bytes) => this.#decode(bytes));
-      return { id, isAccepted: await askOrStage(owner, tell, limits, (own) => ask.begin(payload, own), checks) };
+      const calls: DirectCalls = {
+        send: (own, followsStaged) => ask.begin(followsStaged ? { ...payload, followsStaged } : payload, own),
+        follow: (own) => ask.wake(undefined, own),
+      };
+      return { id, isAccepted: await askOrStage(owner, tell, limits, calls, checks) };
     } catch (error) {
       throw isTroupeError(error) && error.kind === 'outcome-unknown' ? withId(error, id) : error;
     }

@@ -20,8 +20,8 @@ export const repeatChecks = (start: Start, decode: Decode): RepeatChecks => ({
   staged: (earlier) => mustBeSameInput(start, (earlier as Pick<Start, 'input'>).input, decode),
 });
 
-export const idConflict = (workflow: string, id: string, reason: string): Error =>
-  workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(workflow, id)} ${reason}. Use another id.`, {
+export const idConflict = (workflow: string, id: string, reason: string, advice = 'Use another id.'): Error =>
+  workflowError('TROUPE_WORKFLOW_ID_CONFLICT', `The run ${nameOf(workflow, id)} ${reason}. ${advice}`, {
     workflow,
     id,
   });

@@ -2,8 +2,8 @@
  * The stored form of an entity: the MessagePack array `[format, type, version, state, reminders, requests]`. Format 2
  * appends a map with the fields of `Extras`. A record that needs none of them and has no cron reminder is written in
  * format 1, so that a rollback can still read it. Format 3 is format 2 with tells in attachments, which release 0.2
- * would lose. Format 4 has items that are still being migrated, which an earlier release would take for migrated. In
- * any format, an eighth element may hold the record's revision.
+ * would lose. Format 4 has items that are still being migrated, which an earlier release would take for migrated.
+ * Format 5 has a returned message, for which release 0.7 has no handler. In any format, an eighth element may hold the record's revision.
  */
 
 import type { MessageContext } from '@troupe/actors';
@@ -106,8 +106,16 @@ export interface Extras {
   /** For each shard, the highest mark of its entities that has been dropped. */
   floors?: readonly (readonly [shard: number, epoch: number, serial: number])[];
   /** The messages that were set aside. `count` includes those that overflowed into the collection. */
-  setAside?: { readonly count: number; readonly messages: readonly (readonly [id: string, message: Uint8Array])[] };
+  setAside?: {
+    readonly count: number;
+    readonly messages: readonly (readonly [id: string, message: Uint8Array])[];
+    /** The number of returned messages among them, and of those that do not block an erase. */
+    readonly returned?: readonly [all: number, erasable: number];
+  };
 }
+
+/** The kind of a message that a service has returned to its sender. It has no handler. */
+export const RETURNED = 'troupe:returned';
 
 /** A decoded record, whose state is still encoded. */
 export interface EntityRecord {
@@ -118,7 +126,7 @@ export interface EntityRecord {
   readonly extras: Extras | undefined;
 }
 
-const FORMATS: readonly unknown[] = [1, 2, 3, 4];
+const FORMATS: readonly unknown[] = [1, 2, 3, 4, 5];
 /** A revision is a MessagePack array of two 64-bit floats. */
 const REVISION = { bytes: 19, array: 0x92, float: 0xcb } as const;
 const NO_RECORD = new Uint8Array(0);
@@ -154,7 +162,7 @@ export function encodeRecord(
 ): Uint8Array {
   const { version, state, reminders, requests, extras } = fields;
   const isPlain = extras === undefined && marks === undefined && !reminders.some((each) => each[7] !== undefined);
-  const format = isPlain ? 1 : extras?.itemVersions ? 4 : extras?.outbox?.attached ? 3 : 2;
+  const format = isPlain ? 1 : formatWith(extras ?? {});
   const row: unknown[] = [format, type, version, state, reminders, packedRequests ? 0 : requests];
   // The placeholder for the marks is the last byte.
   if (!isPlain) row.push(Object.assign({}, mapIds(extras ?? {}, escapeId), marks && { marks: 0 }));
@@ -173,6 +181,12 @@ export function encodeRecord(
   if (marks !== undefined) record.set(marks, length - marks.length);
   if (revision !== undefined) appendRevision(record, length, revision);
   return record;
+}
+
+function formatWith({ setAside, inbox, outbox, itemVersions }: Extras): number {
+  const isReturned = (row: InboxRow | OutboxRow): boolean => row[1] === RETURNED;
+  if (setAside?.returned || inbox?.some(isReturned) || outbox?.messages.some(isReturned)) return 5;
+  return itemVersions ? 4 : outbox?.attached ? 3 : 2;
 }
 
 function appendRevision(record: Uint8Array, at: number, [epoch, serial]: Sequence): void {

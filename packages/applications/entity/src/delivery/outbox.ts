@@ -12,7 +12,7 @@
 
 import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
-import { assert, isTroupeError } from '@troupe/protocol';
+import { assert } from '@troupe/protocol';
 import { pauseAfter, threshold } from '@troupe/protocol/internal';
 import { compareSequences, type Extras, type OutboxRow, type StepCall } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
@@ -39,8 +39,6 @@ const BACKPRESSURE = { bytes: threshold('entity.outbox.backpressureBytes', 2 ** 
 const RETRY = { min: 50, max: 30_000 } as const;
 /** How long after a save pending messages are resumed, if the entity is lost in the meantime. */
 export const RECOVERY_DELAY = 2_000;
-/** About ten minutes of retries. */
-const UNLISTED_FAILURES_MAX = 30;
 const DELIVERY_TIMEOUT = 60_000;
 const STALE = 'The receiver has seen higher epochs from this shard. Check whether the store was replaced.';
 
@@ -279,9 +277,7 @@ export class Outbox {
 
   private onReceipt(message: Outgoing, receipt: unknown, err: unknown): void {
     const { activation } = this;
-    const isDropped = message.stepCall !== undefined && this.hasNoReceiver(err);
-    if (isDropped) activation.log.error({ to: message.to, err }, 'dropped the tells of a deleted run');
-    if (receipt === 'accepted' || isDropped) {
+    if (receipt === 'accepted') {
       this.remove(message);
       this.replies?.onAccepted();
       assert(!this.isEmpty || !this.replies?.isHolding, 'an empty outbox to hold no reply');
@@ -297,12 +293,6 @@ export class Outbox {
       if (err !== undefined || !isStaged(activation, activation.id, message.to)) this.replies?.giveUp();
       if (!this.isRetryPending) this.retryLater(message, err);
     }
-  }
-
-  /** A step may tell an optional entity. Such tells must not keep every run in the store permanently. */
-  private hasNoReceiver(err: unknown): boolean {
-    const isGone = this.activation.contents.isBlank && this.failures >= UNLISTED_FAILURES_MAX;
-    return isGone && isTroupeError(err, 'TROUPE_ENTITY_NOT_STARTED');
   }
 
   private renumber(stale: Outgoing): void {

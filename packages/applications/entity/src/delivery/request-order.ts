@@ -25,8 +25,8 @@ export const originAfter = (origin: Origin | undefined, after: Predecessor): Ord
 /** Returns the error for a call whose predecessor has not been applied. */
 export function orderError(requests: Requests | undefined, origin: OrderedOrigin | undefined): Error | undefined {
   if (origin?.after === undefined || requests?.find(...origin.after) !== undefined) return undefined;
-  return entityError(
-    'TROUPE_ENTITY_OUT_OF_ORDER',
-    'The call was not run, because an earlier one has not been applied.',
-  );
+  return outOfOrder();
 }
+
+export const outOfOrder = (): Error =>
+  entityError('TROUPE_ENTITY_OUT_OF_ORDER', 'The call was not run, because an earlier one has not been applied.');

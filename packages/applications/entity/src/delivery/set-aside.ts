@@ -8,10 +8,20 @@ import { threshold } from '@troupe/protocol/internal';
 import type { Collection } from '../data/collection.ts';
 import { EVENT_KEYS } from '../data/event-log.ts';
 import { RESERVED } from '../data/items.ts';
-import { type Extras, escapeId, type InboxRow, pack, type Sequence, unescapeId, unpack } from '../data/record.ts';
+import {
+  type Extras,
+  escapeId,
+  type InboxRow,
+  pack,
+  RETURNED,
+  type Sequence,
+  unescapeId,
+  unpack,
+} from '../data/record.ts';
 import { decodeValue, type RefResolver } from '../data/values.ts';
 import { splitId } from '../routing/placement.ts';
 import { type EntityId, type Item, pageOf } from '../store/entity-store.ts';
+import { describeReturned, type Returned } from './returned.ts';
 
 /** A reliable message whose handler failed. */
 export interface SetAsideMessage {
@@ -19,7 +29,7 @@ export interface SetAsideMessage {
   readonly key: string;
   /** Identifies the message in `entities.retry` and `entities.discard`. */
   readonly id: string;
-  /** The name of its handler. */
+  /** The name of its handler, or `troupe:returned` for a begin or an event that a workflow's run has rejected. */
   readonly kind: string;
   /** The payload of the message. */
   readonly payload: unknown;
@@ -29,6 +39,11 @@ export interface SetAsideMessage {
   readonly at: number;
   /** The error of its handler. The message is cut to 1,024 characters. */
   readonly error: { readonly name: string; readonly message: string; readonly code: string | undefined };
+}
+
+export interface Message {
+  readonly kind: string;
+  readonly payload: Uint8Array;
 }
 
 type Row = readonly [
@@ -57,11 +72,17 @@ function sortable(part: number): string {
 
 export class SetAside {
   count: number;
+  /** The number of messages that an erase may delete. */
+  erasable: number;
+  private returned: number;
   private readonly inRecord: Map<string, Uint8Array>;
   private readonly collection: Collection | undefined;
+  private readonly refs: RefResolver;
 
-  constructor(stored: Extras['setAside'], collection: Collection | undefined) {
+  constructor(stored: Extras['setAside'], collection: Collection | undefined, refs: RefResolver) {
+    this.refs = refs;
     this.count = stored?.count ?? 0;
+    [this.returned, this.erasable] = stored?.returned ?? [0, 0];
     this.inRecord = new Map(stored?.messages);
     this.collection = collection;
   }
@@ -86,11 +107,11 @@ export class SetAside {
     if (used <= (collection ? RECORD_BYTES.withCollection.value : RECORD_BYTES.alone)) this.inRecord.set(id, bytes);
     else if (collection === undefined) return undefined;
     else collection.write(RESERVED + id, bytes);
-    this.count++;
+    this.addToCounts({ kind, payload }, 1);
     return id;
   }
 
-  async get(id: string): Promise<{ readonly kind: string; readonly payload: Uint8Array } | undefined> {
+  async get(id: string): Promise<Message | undefined> {
     const bytes = this.inRecord.get(id) ?? (await this.collection?.get(RESERVED + id, false));
     if (bytes === undefined) return undefined;
     const [, kind, payload] = unpack(bytes) as Row;
@@ -98,13 +119,20 @@ export class SetAside {
   }
 
   /** Removes a message that exists. */
-  remove(id: string): void {
+  remove(id: string, message: Message): void {
     if (!this.inRecord.delete(id)) this.collection?.write(RESERVED + id, undefined);
-    this.count--;
+    this.addToCounts(message, -1);
+  }
+
+  private addToCounts({ kind, payload }: Message, change: 1 | -1): void {
+    this.count += change;
+    if (kind !== RETURNED) return;
+    this.returned += change;
+    if (!(decodeValue(payload, this.refs) as Returned).blocksErase) this.erasable += change;
   }
 
   /** Resolves with a page of the messages, oldest first. */
-  async list(key: string, after: string, refs: RefResolver): Promise<SetAsideMessage[]> {
+  async list(key: string, after: string): Promise<SetAsideMessage[]> {
     const bounds = { start: `${RESERVED}${after}\0`, end: EVENT_KEYS.start, limit: PAGE.limit.value };
     const overflow = this.count > this.inRecord.size ? await this.collection?.range(bounds, false) : undefined;
     const items = [...this.inRecord, ...(overflow ?? []).map(([item, bytes]): Item => [item.slice(1), bytes])];
@@ -112,11 +140,15 @@ export class SetAside {
     return pageOf(later, { ...PAGE, limit: bounds.limit }).map(([id, bytes]) => {
       const [sender, kind, payload, at, name, message, code] = unpack(bytes) as Row;
       const from = sender === '' ? undefined : splitId(unescapeId(sender));
-      return { key, id, kind, payload: decodeValue(payload, refs), from, at, error: { name, message, code } };
+      const value = decodeValue(payload, this.refs);
+      const shown = kind === RETURNED ? describeReturned(value as Returned, this.refs) : value;
+      return { key, id, kind, payload: shown, from, at, error: { name, message, code } };
     });
   }
 
   writeTo(extras: Extras): void {
-    if (this.count > 0) extras.setAside = { count: this.count, messages: [...this.inRecord] };
+    const { count, returned, erasable } = this;
+    if (count === 0) return;
+    extras.setAside = { count, messages: [...this.inRecord], ...(returned > 0 && { returned: [returned, erasable] }) };
   }
 }

@@ -57,10 +57,7 @@ export class Delivery<T> implements DeliveredMessage<T> {
   }
 
   get uniqueId(): string {
-    const { name, entity, lane } = this.#source;
-    const uniqueId = uniqueIdOf(name, this.#entry);
-    this.#code.identifyJob(uniqueId, entity.name, lane, this.id);
-    return uniqueId;
+    return uniqueIdOf(this.#source.name, this.#entry);
   }
 
   get entity(): DeliveredMessage<T>['entity'] {

@@ -2,6 +2,7 @@
 
 import type { BareKernel } from '@troupe/actors/host';
 import { isTroupeFailure } from '@troupe/entity/internal';
+import { isTroupeError } from '@troupe/protocol';
 import { countsOutage, isLostCall, isServiceOutage, type WorkPolicy } from '@troupe/service-kit/internal';
 import { storeError } from '../data/stored-error.ts';
 import { MessageRejection, MessageRetry } from '../errors.ts';
@@ -13,7 +14,8 @@ const LOST_CALLS_MAX = 4;
 /** @param deferrals The message's earlier failures that used no attempt. */
 export function failureOf(kernel: BareKernel, policy: WorkPolicy, thrown: unknown, deferrals = 0): Failure {
   const error = storeError(kernel, thrown);
-  if (thrown instanceof MessageRejection) return { error, isFinal: true };
+  if (thrown instanceof MessageRejection || isTroupeError(thrown, 'TROUPE_ENTITY_TELL_AMBIGUOUS'))
+    return { error, isFinal: true };
   if (thrown instanceof MessageRetry)
     return { error, isFinal: false, delay: thrown.delay, isDeferral: !thrown.usesAttempt };
   const isOutage = (isTroupeFailure(thrown) || isServiceOutage(thrown)) && !countsOutage(policy, thrown);

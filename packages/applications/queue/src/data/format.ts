@@ -12,6 +12,8 @@ import type { WorkPolicy } from '@troupe/service-kit/internal';
 export const FORMAT_VERSION = 1;
 /** A larger payload is an item of its own, so that moving its message writes little. */
 export const INLINE_BYTES_MAX: Threshold = threshold('queue.format.inlineBytesMax', 512, [1, 16]);
+/** An entry keeps about this many bytes of `tellLog`, so that one handler can still move hundreds of entries. */
+export const TELL_LOG_BYTES_MAX = 2_048;
 export const PRIORITY_MAX: number = 2 ** 21;
 /** The rank of a message is its priority plus `RANK_ZERO`. Queue time starts at `RANK_END`. */
 export const RANK_ZERO: number = 2 * PRIORITY_MAX;
@@ -130,6 +132,8 @@ export interface Entry {
   readonly context?: Uint8Array | true;
   /** The failures that have used no attempt. */
   readonly deferrals?: number;
+  /** The encoded calls of its failed attempts to entities, if they have sent tells. */
+  readonly tellLog?: Uint8Array;
   readonly isCancelled?: true;
 }
 

@@ -39,6 +39,7 @@ export interface Failure {
   readonly delay?: number | undefined;
   /** Whether it uses no attempt. */
   readonly isDeferral?: boolean;
+  readonly tellLog?: Uint8Array;
 }
 
 /** The most entries that one read of the ready log returns while it has tombstones, which bounds the writes. */
@@ -118,9 +119,10 @@ export class Lane {
     await Promise.all([this.unblock(entry), dropPayload(entry, this.ctx)]);
   }
 
-  async fail(position: number, { error, isFinal, delay, isDeferral }: Failure): Promise<void> {
-    const stored = await this.remove(position);
-    if (stored === undefined) return;
+  async fail(position: number, { error, isFinal, delay, isDeferral, tellLog }: Failure): Promise<void> {
+    const removed = await this.remove(position);
+    if (removed === undefined) return;
+    const stored = tellLog === undefined ? removed : { ...removed, tellLog };
     const deferrals = (stored.deferrals ?? 0) + 1;
     if (isDeferral)
       return this.retry({ ...stored, deferrals, crashes: 0 }, deferrals, delay ?? deferralDelay(deferrals));
