@@ -15,24 +15,27 @@ export abstract class RaceOwner {
 }
 
 const methods = Promise as unknown as Record<RaceName, Combinator>;
-const WRAPPED = (['race', 'any'] as const).map((name) => {
-  const native = methods[name];
-  const wrapper: Combinator = function (iterable) {
-    const owner = rejectionOwner();
-    if (!(owner instanceof RaceOwner && Symbol.iterator in Object(iterable))) return native.call(this, iterable);
-    const members = [...iterable];
-    return owner.onRace(name, members, () => native.call(this, members));
-  };
-  return { name, native, wrapper };
-});
+const NAMES: readonly RaceName[] = ['race', 'any'];
 
 /** The number of turns that are running on this thread. */
 let turns = 0;
+let originals: Combinator[] = [];
 
 export function beginReportingRaces(): void {
-  if (turns++ === 0) for (const { name, wrapper } of WRAPPED) Reflect.set(methods, name, wrapper);
+  if (turns++ > 0) return;
+  originals = NAMES.map((name) => methods[name]);
+  for (const name of NAMES) Reflect.set(methods, name, reporting(name, methods[name]));
 }
 
 export function endReportingRaces(): void {
-  if (--turns === 0) for (const { name, native } of WRAPPED) Reflect.set(methods, name, native);
+  if (--turns === 0) for (const [index, name] of NAMES.entries()) Reflect.set(methods, name, originals[index]);
+}
+
+function reporting(name: RaceName, original: Combinator): Combinator {
+  return function (iterable) {
+    const owner = rejectionOwner();
+    if (!(owner instanceof RaceOwner && Symbol.iterator in Object(iterable))) return original.call(this, iterable);
+    const members = [...iterable];
+    return owner.onRace(name, members, () => original.call(this, members));
+  };
 }
