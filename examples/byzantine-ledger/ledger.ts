@@ -1,6 +1,6 @@
 /** A ledger replicated with PBFT, in which one replica is Byzantine. */
 import { byzantine } from '@troupe/pbft/testing';
-import { definePbft, plainFromBytes, plainToBytes, type StateMachine } from 'troupe/pbft';
+import { definePbft, type MachineDefinition } from 'troupe/pbft';
 
 export interface Transfer {
   readonly from: string;
@@ -10,7 +10,7 @@ export interface Transfer {
 
 type Balances = Map<string, number>;
 
-export const ledger: StateMachine<Balances, Transfer, null, 'paid' | 'declined', Balances> = {
+export const ledger: MachineDefinition<Balances, Transfer, null, 'paid' | 'declined', Balances> = {
   create: () => new Map(['ada', 'bo', 'cy'].map((name) => [name, 100])),
   apply(balances, { from, to, amount }) {
     const available = balances.get(from) ?? 0;
@@ -20,8 +20,6 @@ export const ledger: StateMachine<Balances, Transfer, null, 'paid' | 'declined',
     return 'paid';
   },
   query: (balances) => balances,
-  snapshot: plainToBytes,
-  restore: (bytes) => plainFromBytes(bytes) as Balances,
 };
 
 /** The primary of the first view. */

@@ -2,6 +2,8 @@
  * After a clean stop, an edit affects only later commands, at every member and on every engine. A plain object that passes
  * through `snapshot` and `restore` at each stop gives the expected state. An incomplete snapshot must also lose nothing if
  * the code is unchanged, or if the snapshot is corrected.
+ *
+ * After a kill, the past is intact or the group stops, and the previous code then restores it.
  */
 import { currentDisk } from '@troupe/service-kit';
 import { createSystem } from 'troupe';
@@ -136,5 +138,53 @@ it.each(sweep(CELLS.toSorted((a, b) => rank(a) - rank(b))))(
     const compared = (view = '') => (losesNothing ? view : view.replace(/, notes.*/, ''));
     expect(compared(views[0])).toBe(compared(version.view(plain)));
     if (!kind.isIncomplete) expect(JSON.stringify(logs)).not.toMatch(/other results/);
+  },
+);
+
+const KILLED = CELLS.filter(({ scenario }) => scenario === 'restart');
+
+it.each(sweep(sweep(KILLED.toSorted((a, b) => rank(a) - rank(b)))))(
+  'keeps the past of a plain object after a kill, or stops: $engine, $state, $edit',
+  async ({ engine, state, edit }) => {
+    const { members, isTable, start } = ENGINES[engine];
+    const views: string[] = [];
+    const versions = versionsOf(STATES[state] as Kind, edit, isTable, (view) => views.push(view));
+    const old = versions.old();
+    const plain = old.machine.create();
+    const options = { nodes: replicas([...members], 'main'), storage: { directory, create: true } };
+    const mainOf = (deploy: () => Version) => async () => {
+      const system = await createSystem();
+      return { system, ledger: await start(system, deploy(), options).catch(() => undefined) };
+    };
+
+    await simulateProcesses({ processes: { a: mainOf(versions.old) } }, async (world) => {
+      /** Reads, and returns whether every member runs. */
+      const isServing = async (): Promise<boolean> => {
+        if ((await world.call('a', ({ ledger }) => ledger?.read().catch(() => {}))) === undefined) return false;
+        await world.sleep(500);
+        const { parts } = await world.call('a', ({ system }) => system.health());
+        return parts.some(({ group }) => group?.available.length === members.length);
+      };
+      const killAndStart = async (deploy: () => Version) => {
+        await world.sleep(500);
+        world.kill('a');
+        await world.upgrade('a', mainOf(deploy));
+      };
+      await allUp(world);
+      for (const cents of OLD.amounts) {
+        old.code.add(plain, cents);
+        await world.call('a', ({ ledger }) => ledger?.write('add', cents));
+        await isServing();
+      }
+      await killAndStart(versions.edited);
+      if (!(await isServing())) {
+        expect(edit, 'the edit that stops the group').not.toBe('none');
+        await killAndStart(versions.old);
+      }
+      await world.call('a', ({ ledger }) => ledger?.write('probe', 0));
+      await world.sleep(500);
+    });
+
+    expect(views).toEqual([...members].map(() => old.view(plain)));
   },
 );

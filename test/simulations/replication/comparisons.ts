@@ -33,6 +33,7 @@ interface Member {
   /** Equal for equal states. */
   truth?: string;
   problem?: string | undefined;
+  mustStop?: boolean;
 }
 
 export class ComparisonEpisode {
@@ -110,6 +111,11 @@ export class ComparisonEpisode {
       problems,
       members.flatMap(({ problem, trouble }) => (trouble !== 'old' && problem) || []),
     );
+    run.expect(
+      'the stopped replicas',
+      members.map(({ replica }) => replica.isStopped),
+      members.map(({ mustStop }) => mustStop === true),
+    );
     for (const member of members) this.#repair(member);
   }
 
@@ -166,7 +172,9 @@ export class ComparisonEpisode {
     for (const { trouble, replica } of this.#members) if (trouble === 'snapshot during') replica.snapshot();
   }
 
-  #repair({ trouble, replica, probe }: Member): void {
+  #repair(member: Member): void {
+    const { trouble, replica, probe } = member;
+    replica.isStopped = member.mustStop = false;
     probe.throws = false;
     replica.catchUp();
     if (trouble === 'snapshot before') replica.snapshot();
@@ -208,6 +216,7 @@ export class ComparisonEpisode {
       member.problem = isMatching
         ? undefined
         : `${id} than ${others.join(', ')} at index ${this.#markerIndex}, ${advice}.`;
+      member.mustStop = 2 * others.length > this.#members.filter(({ trouble }) => trouble !== 'witness').length;
       (isMatching ? matching : differing).push(id);
     }
     const index = skipped.size < this.#members.length ? this.#markerIndex : null;

@@ -67,8 +67,16 @@ export function decodeOperation(data: Uint8Array): unknown[] {
 let spareWriters: [PlainWriter, PlainWriter] | undefined;
 const SPARE_BYTES_MAX = 1 << 20;
 
-/** Calls `run` for each value and encodes the results. An exception becomes the arguments of a `Failure`. */
-export function encodeResults(values: readonly unknown[], run: (value: unknown) => unknown): Uint8Array {
+/**
+ * Calls `run` for each value and encodes the results. An exception becomes the arguments of a `Failure`.
+ *
+ * @param onResult receives each result that is not a `Failure`, before the next value runs
+ */
+export function encodeResults(
+  values: readonly unknown[],
+  run: (value: unknown) => unknown,
+  onResult?: (result: unknown) => void,
+): Uint8Array {
   const [all, one] = spareWriters ?? [new PlainWriter(), new PlainWriter()];
   spareWriters = undefined;
   all.position = 0;
@@ -81,6 +89,7 @@ export function encodeResults(values: readonly unknown[], run: (value: unknown) 
       if (typeof result === 'number' && !Number.isNaN(result)) {
         numbers.push(result);
         all.write(result, 1);
+        onResult?.(result);
         continue;
       }
       const size = plainSize(result, RESULTS_BYTES_MAX);
@@ -93,6 +102,7 @@ export function encodeResults(values: readonly unknown[], run: (value: unknown) 
         one.position = 0;
         one.write(result, 0);
         all.embed(one);
+        onResult?.(result);
       }
     } catch (error) {
       all.write([String(error instanceof Error ? error.message : error).slice(0, 1_000), false], 1);
