@@ -88,3 +88,23 @@ it('accepts a store that was bootstrapped and used during a rollback', () =>
     await world.restart('b');
     expect(await holds(world, subject, receipt, 'b')).toBe(true);
   }));
+
+it('a replica on an older copy is healthy only after a checkpoint, also if it crashes before that', () =>
+  simulate(processes, mainOf(subject, { processes }), async (world) => {
+    await writeTwice(world, subject);
+    await allUp(world);
+    const older = world.disk('b').copy();
+    await writeTwice(world, subject);
+    await world.sleep(6_000);
+    for (const name of ['b', 'd']) world.kill(name);
+    world.disk('b').replace(older);
+    await world.start('b');
+    // Two replicas have exposed the copy. Without a quorum, the group takes no checkpoint.
+    world.kill('c');
+    await world.sleep(1_000);
+    world.kill('b');
+    await Promise.all(['b', 'c', 'd'].map(world.start));
+    await until(world, 'b', 'isHealthy');
+    const statuses = await world.call('b', ({ handle }) => (handle.handle ?? handle).status());
+    expect(statuses.get('b').stableCheckpoint).toBeGreaterThan(0);
+  }));

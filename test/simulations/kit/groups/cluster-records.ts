@@ -217,7 +217,10 @@ class ClusterOperator {
   async #idle(peer: Peer): Promise<void> {
     const [site, { run }, running] = [this.#site, this.#site, [...this.#cluster.up.values()]];
     site.note('the group is idle');
-    for (const each of running) each.olderCopy &&= 'caught up';
+    for (const each of running) {
+      each.olderCopy &&= 'caught up';
+      each.earlierCopy &&= 'caught up';
+    }
     await site.sleep(STAMP_INTERVAL + EXCHANGE_MAX + SETTLE_TICKS);
     peer.service.process.onDisk = (method) => run.expect('the disk operation of an idle member', method, undefined);
     await site.sleep(STAMP_INTERVAL);

@@ -32,6 +32,8 @@ export interface Peer {
   /** Whether it has met a process with its origin, or undefined if that depends on timing. */
   hasMetGroup: boolean | undefined;
   olderCopy?: 'pending' | 'caught up';
+  /** The same for a copy that an earlier run has admitted. */
+  earlierCopy?: 'pending' | 'caught up';
 }
 
 /** What an operation has done, apart from letting the running processes exchange reports. */
@@ -43,6 +45,8 @@ export interface Change {
   readonly gone?: Peer | undefined;
   readonly verdicts?: ReadonlyMap<Peer, string>;
 }
+
+export const copyOf = (peer: Peer): Peer['olderCopy'] => peer.olderCopy ?? peer.earlierCopy;
 
 export class RecordCluster {
   readonly stores: ReadonlyMap<NodeId, MemberStore>;
@@ -77,7 +81,7 @@ export class RecordCluster {
     if (foreign > this.faults && foreign > voters.length - foreign + Number(peer.hasMetGroup === true))
       return CODES.foreign;
     if (peer.olderCopy !== undefined || witnessesOf(store, others.map(this.storeOf)).length <= this.faults) return 'ok';
-    const pending = others.filter(({ olderCopy }) => olderCopy === 'pending');
+    const pending = others.filter((other) => copyOf(other) === 'pending');
     return pending.length < (this.#options.olderCopies?.max ?? 0) ? ADMITTED : OUTDATED;
   }
 
@@ -215,9 +219,7 @@ export class RecordCluster {
     if (isolated?.isListed) await service.record.complete(view, 20).then(() => this.#site.sleep(20));
     const { members, intended, problem } = await service.record.complete(view, HEALTH_TIMEOUT);
     const machines = [...this.machinesOf(peer).set(self, options.machine)].filter(([id]) => ids.includes(id));
-    const older = [peer, ...this.peersOf(peer)]
-      .filter(({ olderCopy }) => olderCopy === 'pending')
-      .map((each) => each.self);
+    const older = [peer, ...this.peersOf(peer)].filter((each) => copyOf(each) === 'pending').map((each) => each.self);
     const catchesUp = options.olderCopies?.catchesUp === true;
     const expected = [
       !ids.includes(self) && 'has been removed',

@@ -3,7 +3,7 @@ import type { NodeId } from '@troupe/protocol';
 import { drawFault } from '../drive.ts';
 import { CODES, type Site } from '../site.ts';
 import { areForeign, lacks, OUTDATED, remembered, type Stored, showsAge } from './member-store.ts';
-import { ADMITTED, type Peer, type RecordCluster } from './record-cluster.ts';
+import { ADMITTED, copyOf, type Peer, type RecordCluster } from './record-cluster.ts';
 import { type Options, OTHER_MACHINE, Service } from './service.ts';
 import { SETTLE_TICKS, STAMP_INTERVAL } from './thread-records.ts';
 
@@ -54,8 +54,9 @@ export class RecordStart {
         );
       return;
     }
+    if (store.record?.isCatchingUp && !isRefilled) peer.earlierCopy = 'pending';
     this.#expectHeldPeers(verdicts.size > 0);
-    service.record.watchCatchUp(async () => (peer.olderCopy === 'caught up' ? [self] : []));
+    service.record.watchCatchUp(async () => (copyOf(peer) === 'caught up' ? [self] : []));
     cluster.up.set(self, peer);
     if (losesStamp) await this.#stampLater();
     await cluster.verify({

@@ -43,6 +43,8 @@ export interface GroupRecord {
   readonly intents: ByMember<Decision>;
   /** The members that have shown this store to be an older copy. They may be down at its next start. */
   readonly outdatedBy?: readonly NodeId[] | undefined;
+  /** Set while the member catches up from an older copy. Its new stamps no longer show that. */
+  readonly isCatchingUp?: true | undefined;
 }
 
 export type History = Pick<GroupRecord, 'base' | 'runs' | 'joinedAfter'>;

@@ -60,6 +60,7 @@ export class StoreStamper {
         ...this.#local.historyOf(file),
         ...stamped(history ?? record, run, position),
         ...(history && { outdatedBy: undefined }),
+        ...(history && this.#plan.olderCopies?.catchesUp && { isCatchingUp: true }),
         ...this.#local.known.storedBy(self),
         machine: this.#plan.machine?.version,
       };
