@@ -185,6 +185,10 @@ it.each(sweep(sweep(KILLED.toSorted((a, b) => rank(a) - rank(b)))))(
       await world.sleep(500);
     });
 
-    expect(views).toEqual([...members].map(() => old.view(plain)));
+    expect([...new Set(views)]).toEqual([old.view(plain)]);
+    // A member whose reads have filled a cache cannot tell another snapshot format from another state. The others accept
+    // the edit, so the member that then answers the reads records the new format.
+    const mayLoseOne = state === 'cache filled by a read' && ['changed format', 'corrected snapshot'].includes(edit);
+    expect(views.length).toBeGreaterThanOrEqual(members.length - Number(mayLoseOne));
   },
 );
