@@ -20,7 +20,7 @@ class Jobs extends EntityServiceHandle {}
 
 export class ServiceHooks implements Workload {
   readonly steps: number = 48;
-  readonly expectedLogs: RegExp = /without storeId|^dropped a message|^a requestId/;
+  readonly expectedLogs: RegExp = /^dropped a message|^a requestId/;
   readonly operations: Workload['operations'] = {
     relabel: [7, () => this.#relabel()],
     'repeat a scoped id': [1, () => this.#repeat()],

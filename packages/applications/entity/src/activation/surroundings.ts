@@ -25,6 +25,7 @@ export interface Surroundings {
   readonly acceptsAnyType: boolean;
   /** Whether receivers in other stores could mistake the messages of a replacement store for repeats. */
   readonly lacksStoreId: boolean;
+  readonly hasGivenStoreId: boolean;
   /** The members of the Raft store that are out of memory. */
   readonly fullMembers: readonly string[];
   readonly context: Context | undefined;

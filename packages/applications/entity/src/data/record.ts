@@ -96,6 +96,8 @@ export interface Extras {
     readonly failures: number;
     readonly messages: readonly OutboxRow[];
     readonly attached?: readonly OutboxRange[];
+    /** In a custom store with a `storeId`: the messages of earlier epochs may have been sent without it. */
+    readonly namedSince?: number;
   };
   attachments?: readonly (readonly [id: string, parts: number])[];
   /** The attachments with older request ids, newest first. */

@@ -79,9 +79,10 @@ export class Marks {
   }
 
   /** Returns undefined if the message is the next one from its sender. */
-  check(from: string, { sequence, previous }: Delivery): Receipt | undefined {
+  check(from: string, { sequence, previous, unnamedUpTo }: Delivery): Receipt | undefined {
     const mark = this.marks.get(from)?.sequence;
-    if (mark !== undefined && compare(sequence, mark) <= 0) return 'accepted';
+    const accepted = mark ?? (unnamedUpTo && this.unnamedMark(from, unnamedUpTo));
+    if (accepted !== undefined && compare(sequence, accepted) <= 0) return 'accepted';
     if (previous !== undefined && (mark === undefined || compare(previous, mark) > 0)) return 'retry';
     if (mark !== undefined) return undefined;
     const floor = this.floors.get(floorOf(from));
@@ -132,6 +133,12 @@ export class Marks {
   writeFloorsTo(extras: Extras): void {
     if (this.floors.size === 0) return;
     extras.floors = this.floorRows ??= [...this.floors].map(([shard, floor]) => [shard, ...floor] as const);
+  }
+
+  /** Returns a sender's mark from before its store had an id. A mark above all of its messages is another store's. */
+  private unnamedMark(from: string, last: Sequence): Sequence | undefined {
+    const mark = this.marks.get(idOf(from))?.sequence;
+    return mark !== undefined && compare(mark, last) <= 0 ? mark : undefined;
   }
 
   private raiseFloor(number: number, mark: Sequence): void {

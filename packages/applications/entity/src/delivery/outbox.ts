@@ -14,7 +14,7 @@ import { actorError } from '@troupe/actors';
 import { share } from '@troupe/codec';
 import { assert } from '@troupe/protocol';
 import { pauseAfter, threshold } from '@troupe/protocol/internal';
-import { compareSequences, type Extras, type OutboxRow, type StepCall } from '../data/record.ts';
+import { compareSequences, type Extras, type OutboxRow, type Sequence, type StepCall } from '../data/record.ts';
 import { nameOf } from '../errors.ts';
 import { namespaceOf } from '../namespaces.ts';
 import { splitId } from '../routing/placement.ts';
@@ -59,6 +59,10 @@ export class Outbox {
   private backlog: Fifo<Outgoing> | undefined = undefined;
   /** The messages whose status is `staging`, oldest first. */
   private unstaged: Outgoing[] = [];
+  /** The first epoch whose messages have only been sent with the store's given id. */
+  private readonly namedSince: number;
+  /** For each receiver, the last message of an earlier epoch than that. */
+  private lastUnnamed: Map<string, Sequence> | undefined = undefined;
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
@@ -67,6 +71,7 @@ export class Outbox {
     this.activation = activation;
     this.retryAt = stored?.retryAt ?? 0;
     this.failures = stored?.failures ?? 0;
+    this.namedSince = activation.surroundings.hasGivenStoreId ? (stored?.namedSince ?? activation.epoch) : 0;
     if (stored !== undefined && stored.attached === undefined) this.restore(stored.messages.map(fromRow));
   }
 
@@ -183,7 +188,8 @@ export class Outbox {
       const row = [to, kind, sequence[0], sequence[1], payload, context] as const;
       messages.push(stepCall ? [...row, stepCall] : row);
     }
-    const stored = { retryAt: this.retryAt, failures: this.failures, messages };
+    const { retryAt, failures, namedSince } = this;
+    const stored = { retryAt, failures, messages, ...(namedSince > 0 && { namedSince }) };
     extras.outbox = attached?.length ? { ...stored, attached } : stored;
   }
 
@@ -213,6 +219,7 @@ export class Outbox {
       op: 'deliver',
       from: id,
       store: namespaceOf(to) === namespaceOf(id) ? '' : surroundings.storeIdOf(id),
+      unnamedUpTo: sequence[0] < this.namedSince ? this.lastUnnamed?.get(to) : undefined,
       kind,
       payload: share(payload),
       context,
@@ -234,6 +241,7 @@ export class Outbox {
   private restore(messages: readonly Outgoing[]): void {
     for (const message of messages) {
       message.status = 'waiting';
+      if (message.sequence[0] < this.namedSince) (this.lastUnnamed ??= new Map()).set(message.to, message.sequence);
       this.append(message);
     }
   }

@@ -46,7 +46,7 @@ export abstract class EntityServiceHandle extends ReplicatedHandle<ReadonlyMap<s
 
   /**
    * @internal Lists the saved states of a type by key, without activating or migrating an entity. It leaves out the records
-   * that it cannot read. The timeout applies to each page. Subclasses written for release 0.3 can call it.
+   * that it cannot read. The timeout applies to each page.
    */
   protected async *states<S>(
     type: string,

@@ -64,7 +64,7 @@ export class EntityTables {
     return ids.map(({ type, key }) => this.data.types.get(type)?.get(key)?.record);
   }
 
-  /** @param checksVersions False for replicas, because those of release 0.2 would decide differently. */
+  /** @param checksVersions False for replicas, whose stored logs must replay as they were first applied. */
   save(changes: readonly EntityChange[], checksVersions = false): number[] {
     const fenced: number[] = [];
     for (const [index, change] of changes.entries())
