@@ -79,13 +79,6 @@ describe('a snapshot', () => {
     await expect(system.snapshot()).rejects.toMatchObject({ code: 'TROUPE_STOPPED' });
   });
 
-  it('has no limit in an inline system if maxBytes is undefined', { timeout: 60_000 }, async () => {
-    await using system = await createSystem({ nodes: 'inline' });
-    for (let count = 0; count < 27; count++) await system.spawn(Keeper, new Uint8Array(5 << 20));
-    expect(await system.snapshot().then(nothing, dataOf)).toMatchObject({ reason: 'more bytes than allowed' });
-    expect((await system.snapshot({ maxBytes: undefined } as never)).actors).toHaveLength(27);
-  });
-
   it('rejects invalid options', async () => {
     await using system = await createSystem();
     const wrong: readonly object[] = [

@@ -85,23 +85,17 @@ it('deletes only a run that has ended, and then accepts its id again', async () 
   expect(await kit.result(HOUR)).toBe('second');
 });
 
-it.each([
-  ['0.3', 'completed'],
-  ['0.4', undefined],
-] as const)(
-  'under %s, an ended run is %s after a lowered retention has passed (retentionOfEndedRuns)',
-  async (rules, status) => {
-    const keptFor = (retention: number) => define(async () => {}, 'W', { retention });
-    const kit = await setUpUnder(rules, keptFor(Infinity));
-    await kit.begin();
-    await kit.system.advance(2 * HOUR);
-    await kit.restart(keptFor(3 * HOUR));
-    await kit.system.advance(HOUR / 2);
-    expect(await kit.get()).toBeDefined();
-    await kit.system.advance(HOUR / 2 + 1_000);
-    expect((await kit.get())?.status).toBe(status);
-  },
-);
+it('removes an ended run after a lowered retention has passed', async () => {
+  const keptFor = (retention: number) => define(async () => {}, 'W', { retention });
+  const kit = await setUp(keptFor(Infinity));
+  await kit.begin();
+  await kit.system.advance(2 * HOUR);
+  await kit.restart(keptFor(3 * HOUR));
+  await kit.system.advance(HOUR / 2);
+  expect(await kit.get()).toBeDefined();
+  await kit.system.advance(HOUR / 2 + 1_000);
+  expect(await kit.get()).toBeUndefined();
+});
 
 it.each([
   [2, 1],

@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import zlib from 'node:zlib';
 import { pino } from 'pino';
 import { createSystem } from 'troupe';
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { passes, resultOf, violationOf } from './scenario.fixture.ts';
 import { Ticker } from './ticker.fixture.ts';
 
@@ -242,26 +242,18 @@ it('reports an idle machine', async () => {
 });
 
 describe('a run that uses no simulated API', () => {
-  it.each([
-    [{}, '3', 3, 0],
-    [{ nodeApis: 'simulate' }, '1', 0, 3],
-  ] as const)('shares process.env and the output only by default: %o', async (options, starts, printed, logged) => {
-    onTestFinished(() => void delete process.env['STARTS']);
+  it('gives each process its own process.env and output', async () => {
     using log = vi.spyOn(console, 'log').mockImplementation(() => {});
     const main = (): void => {
       process.env['STARTS'] = String(Number(process.env['STARTS'] ?? 0) + 1);
       console.log('started', { port: 80 });
     };
-    const { logs } = await passes(
-      { a: main, b: main },
-      async (world) => {
-        await world.restart('a');
-        expect(await world.call('b', () => process.env['STARTS'])).toBe(starts);
-      },
-      options,
-    );
-    expect(log.mock.calls).toEqual(Array(printed).fill(['started', { port: 80 }]));
-    expect(logs).toHaveLength(logged);
+    const { logs } = await passes({ a: main, b: main }, async (world) => {
+      await world.restart('a');
+      expect(await world.call('b', () => process.env['STARTS'])).toBe('1');
+    });
+    expect(log.mock.calls).toEqual([]);
+    expect(logs).toHaveLength(3);
   });
 });
 

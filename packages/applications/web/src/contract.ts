@@ -50,7 +50,7 @@ export interface Operation<Input = Encoded> extends Target<Input> {
 
 /**
  * The input of the procedure `session`, which yields messages. Each frame takes the session's updates over from the one
- * before. Release 0.3 has no such procedure.
+ * before.
  */
 export interface Frame<Input = Encoded> {
   readonly session: string;
@@ -102,9 +102,9 @@ export interface Message {
   readonly isLost?: true;
   /** With `isLost`: the session's gateway has stopped, or is a replica outside this gateway's cluster. */
   readonly isHomeUnknown?: true;
-  /** With `isLost`: the frame's user is not its `owner`. Release 0.4 does not report it. */
+  /** With `isLost`: the frame's user is not its `owner`. */
   readonly isUserChanged?: true;
-  /** With `isLost`: the frame's user, as in a receipt. Release 0.5 does not report it. */
+  /** With `isLost`: the frame's user, as in a receipt. */
   readonly user?: string;
   readonly updates?: readonly SessionUpdate[];
   /** The response ends here, because it was replaced or has nothing left to wait for. */
@@ -120,7 +120,7 @@ export const SOCKET_PROTOCOL = 'troupe.v1';
 /** A client sends frames on a socket for this many milliseconds. The next upgrade passes the application's guards again. */
 export const SOCKET_AGE_MAX = 60_000;
 
-/** The input of the procedure `ask.GROUP.NAME`, which release 0.3 uses. Its output is `[reply]`, which no page of a proxy can be mistaken for. */
+/** The input of the procedure `ask.GROUP.NAME`, for a client without a session. Its output is `[reply]`, which no page of a proxy can be mistaken for. */
 export interface CallRequest {
   readonly key: string;
   readonly input: unknown;
@@ -129,7 +129,7 @@ export interface CallRequest {
   readonly isRepeat: boolean;
 }
 
-/** The procedure `subscribe`, which release 0.3 uses, takes a list of these, and yields lists of updates. */
+/** The procedure `subscribe`, for a client without a session, takes a list of these, and yields lists of updates. */
 export interface StreamRequest<Input = unknown> extends Target<Input> {
   readonly verb: 'follow' | 'stream';
   readonly cursor: string | undefined;

@@ -30,7 +30,6 @@ export const WORKFLOW_ERRORS = {
     'The run was cancelled, and its steps are compensated. A step or child that loses a `flow.race` also rejects with it.',
   TROUPE_WORKFLOW_TERMINATED: 'The run was terminated. Its steps were not compensated.',
   TROUPE_WORKFLOW_PARKED: 'The run waits for an operator, for the reason in `cause`. Retry, cancel or terminate it.',
-  TROUPE_WORKFLOW_FEATURE_UNAVAILABLE: 'Deprecated. Only releases before 0.5 throw it, during an upgrade.',
   TROUPE_WORKFLOW_NOT_FINISHED:
     'Only a run that has ended can be deleted, and a child only after its parent has fetched its output. Cancel or terminate the run, or its parent, first.',
   TROUPE_WORKFLOW_FINISHED: 'The run has ended or is compensating, so the call had no effect. Read its status.',

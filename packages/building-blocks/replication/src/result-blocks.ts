@@ -24,7 +24,7 @@ export function resultSender(): (result: unknown) => SentResult {
   const blocks = new BlockWriter('result', RESULTS_BYTES_MAX);
   return (result) => {
     if (!Array.isArray(result)) return result as SentResult;
-    // A block separates its values, also for a client of release 0.6, which does not copy them.
+    // A block separates its values.
     if (result.length < BLOCK_RESULTS_MIN.value && !result.some(isShared)) return result as SentResult;
     const numbers = numbersOf(result);
     if (numbers !== undefined) return numbers;

@@ -36,7 +36,7 @@ export class Context implements Api {
       Reflect.set(this, 'indicate', (...values: unknown[]) => this.#indicate(indicates(...values)));
   }
 
-  // Release 0.5 lacked these getters, so a part or a field that the program assigns hides them.
+  // A part or a field that the program assigns hides the getter of the same name.
   static {
     for (const name of ['send', 'until', 'parallel', 'race'])
       Object.defineProperty(Context.prototype, name, {

@@ -199,7 +199,7 @@ export class IntakeClient {
       for (const key of keysOf(message)) {
         const item = items.get(key);
         if (item === undefined || found.results.has(message)) continue;
-        // Release 0.4 also writes notes that are null.
+        // Release 0.4 also stored notes that are null.
         const value = decodeOn(this.kernel, 'queue', item) as RememberedId | string | null;
         const earlier =
           typeof value === 'string' ? parseNote(value, state.offset + settings.deduplicationWindow) : value;

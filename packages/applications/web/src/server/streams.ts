@@ -1,4 +1,4 @@
-/** The streams of plain routes and of release 0.3's client. They keep nothing between connections. */
+/** The streams of plain routes and of clients without a session. They keep nothing between connections. */
 
 import type { Failure, StreamRequest } from '../contract.ts';
 import { invalid, notFound, stopping, unauthenticated } from '../errors.ts';

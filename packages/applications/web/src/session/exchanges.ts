@@ -53,7 +53,7 @@ export class Exchanges {
       };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
     }
-    const { accepted, retryAfter, window, unchecked, hasStreams = true } = attached;
+    const { accepted, retryAfter, window, unchecked, hasStreams } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
     const own = home === this.#sessions ? this.#sessions.sessionOf(address) : undefined;
     const link: Link = new Link(

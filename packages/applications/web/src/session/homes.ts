@@ -22,7 +22,6 @@ class LocalHomes {
 }
 
 interface Protocol {
-  /** Release 0.4 sends no grantor, and ignores one. */
   attach(args: Parameters<Home['attach']>): Attached | undefined;
   admit(args: readonly [Address, id: number, Admission]): void;
   read(address: Address): Batch | undefined;

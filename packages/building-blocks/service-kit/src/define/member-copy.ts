@@ -18,7 +18,7 @@ type Outcome = 'done' | 'lost' | 'in-memory' | 'reopening';
 
 /**
  * A page has part of one log entry, and is null after the last entry. On request, it also has the whole entries that follow
- * and fit. Releases before 0.5 neither request nor send those.
+ * and fit.
  */
 export type CopyReply =
   | { readonly kind: 'troupe/copy'; readonly outcome: Outcome }

@@ -47,7 +47,6 @@ export interface StatusReply {
   readonly hasLeft?: boolean;
   /** Whether the member has stopped its core, and waits to be rebuilt. */
   readonly isOlderCopy?: boolean;
-  /** Absent in release 0.2. */
   readonly progress?: Progress;
 }
 

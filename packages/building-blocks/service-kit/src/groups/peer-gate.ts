@@ -41,7 +41,7 @@ export class PeerGate {
     this.#owner = owner;
   }
 
-  /** Counts a report, unless its process has not read its store yet. Earlier releases send none. */
+  /** Counts a report, unless its process has not read its store yet. */
   onReport(id: NodeId, report: RecordReport | undefined, origin: string | undefined): void {
     if (report !== undefined && isForeign(report, origin)) return void this.#foreign.add(id);
     this.#foreign.delete(id);

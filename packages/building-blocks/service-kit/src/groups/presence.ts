@@ -28,7 +28,7 @@ export interface Presence extends GroupName {
   readonly record?: RecordReport;
 }
 
-/** The argument of `describe`, which earlier releases ignore. */
+/** The argument of `describe`. */
 type SentRecord = GroupName & { readonly record: RecordReport };
 
 /** @internal The part of a `RecordKeeper` that answers other processes. */

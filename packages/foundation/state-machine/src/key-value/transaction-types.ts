@@ -1,4 +1,4 @@
-/** The transactions of the key-value machine, and its other commands since release 0.6. */
+/** The transactions of the key-value machine, and its other commands on several keys. */
 import type { KeyValueAnswer, KeyValueEntry, KeyValueQuery, KeyValueRefusal } from './key-value-types.ts';
 
 /**
@@ -49,8 +49,7 @@ export type OperationResult<Operation> = Operation extends { readonly kind: 'get
     : number | null;
 
 /**
- * @internal The commands that release 0.5 rejects as malformed. They are not part of `KeyValueCommand`, because only
- * `KeyValueStore` checks the members' releases before it proposes one.
+ * @internal The commands on several keys, which only `KeyValueStore` proposes.
  */
 export type MultiKeyCommand =
   | ({ readonly kind: 'transaction' } & Required<KeyValueTransaction>)
@@ -69,6 +68,6 @@ export type ChangesQuery = Extract<KeyValueQuery, { kind: 'changes' }> & { reado
 
 /**
  * @internal `joined` has the revisions of the changes that belong to the same command as the change before them. It is
- * absent if there are none, so that a replica of release 0.5 gives the same answer.
+ * absent if there are none.
  */
 export type ChangesAnswer = Extract<KeyValueAnswer, { kind: 'changes' }> & { readonly joined?: readonly number[] };

@@ -39,7 +39,7 @@ export const CacheMember = defineActor(import.meta, 'CacheMember', {
       return undefined as never;
     },
     recordNearHits: (state, nearHits: readonly string[], ctx): void => memberOf(state, ctx).recordNearHits(nearHits),
-    // A further handler for the report would make earlier system snapshots unrestorable. Release 0.2 ignores the argument.
+    // A further handler for the report would make earlier system snapshots unrestorable.
     stats(state, report: 'memory-full' | undefined, ctx): CacheStats {
       const member = memberOf(state, ctx);
       if (report === 'memory-full') member.memory.onReport();

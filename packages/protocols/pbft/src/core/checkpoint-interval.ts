@@ -3,7 +3,7 @@
  * since the last checkpoint is as large as that checkpoint's state. The work per request then does not grow with the state.
  *
  * A checkpoint is skipped only if the batch at its sequence number carries a permit: the signed consent of every replica.
- * A replica of release 0.5 never consents, nor does one with an explicit interval, and a faulty primary cannot forge that.
+ * A replica with an explicit interval never consents, and a faulty primary cannot forge that.
  * Everything else in the decision comes from the last checkpoint and the batches since, so correct replicas agree on it.
  *
  * The thresholds are part of the protocol. A release that changes them needs another text in `consentDigest`.
@@ -17,7 +17,7 @@ import { INTERVAL_MAX, type PbftState } from './state.ts';
 
 /** What a request, or an empty batch, adds to the size of the log apart from its operation. */
 const ENTRY_BYTES = threshold('pbft.checkpoint-interval.entryBytes', 512, [16, 60]);
-/** Precedes the consent in the `suspects` of a status. Earlier releases ignore both, because neither names a client. */
+/** Precedes the consent in the `suspects` of a status. It cannot be the name of a client. */
 const CONSENT = '\nconsent';
 
 /** Whether `lastExecuted` is the sequence number of a checkpoint. */

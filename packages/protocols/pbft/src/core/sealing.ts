@@ -5,7 +5,7 @@
  * a group nor prevent it.
  *
  * A party votes by opening a session in a reserved epoch. Evicting that session raises `nextEpoch`, so the vote is
- * permanent. Replicas of release 0.4 order and checkpoint it like any session, so they agree until the group is sealed.
+ * permanent.
  */
 import type { PbftSettings } from './options.ts';
 import type { ClientSessions } from './sessions.ts';

@@ -42,8 +42,7 @@ export function replicaSource(host: ClientHost, replica: ReplicaEndpoint): CopyS
           request,
           { timeout },
         );
-        if (answer?.kind === 'dropped')
-          return { kind: 'failed', message: 'it belongs to another party, or runs an earlier release' };
+        if (answer?.kind === 'dropped') return { kind: 'failed', message: 'it belongs to another party' };
         if (answer?.kind !== 'busy') return answer ?? { kind: 'copy-lost' };
       }
       return { kind: 'failed', message: 'it is still restoring its state' };

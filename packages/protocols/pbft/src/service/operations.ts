@@ -35,7 +35,7 @@ export function encodeOperation(block: Block): Uint8Array {
   return Buffer.from(String.fromCharCode(Encoding.TextBlock) + block, 'latin1');
 }
 
-/** Release 0.6 finds no commands in this operation, so it never reaches a user's `apply`. */
+/** This operation has no commands, so it never reaches a user's `apply`. */
 export const encodeSwitch = (entry: object): Uint8Array => tagged(Encoding.Switch, plainToBytes(entry));
 
 /** Returns the value of `encodeSwitch`, which a faulty client may have chosen, or undefined for any other operation. */

@@ -7,7 +7,7 @@ import { askCheck, type StartedMembers } from '@troupe/replication/internal';
 import type { Lifetime } from '@troupe/service-kit';
 import { reachCheckpoint } from './stop-checkpoint.ts';
 
-/** A part of a replica's reply to the request 'applied-position'. Release 0.6 does not send it. */
+/** A part of a replica's reply to the request 'applied-position'. */
 export interface FallbackReport {
   readonly fallback?: {
     /** The position of the fallback that the replica had at its start, or 0. */

@@ -15,7 +15,7 @@ export interface AgreedPosition {
   readonly viewChangeTicks: number;
 }
 
-/** The group may lack a quorum, or have a primary of release 0.5, so the wait ends when it is idle. @units milliseconds */
+/** The group may lack a quorum, so the wait ends when it is idle. @units milliseconds */
 const TIMEOUT = { idle: 2_000, total: 10_000 } as const;
 /** The end of a drain is left for the replicas to stop. @units milliseconds */
 const STOP_RESERVE = 1_500;

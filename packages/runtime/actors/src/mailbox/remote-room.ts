@@ -8,8 +8,7 @@
  *    `room-barrier` on the data lane. The first barrier is sent on request, and later ones right behind each `room`.
  * 2. The slot stays reserved until `room-over` arrives on the data lane, behind the caller's tell.
  *
- * Only a node that has sent `hasBarrier` is asked for these steps, and only a node that asks gets them. A process of
- * release 0.6 does neither.
+ * Only a node that has sent `hasBarrier` is asked for these steps, and only a node that asks gets them.
  */
 
 import type { Cell } from '../cell/cell.ts';

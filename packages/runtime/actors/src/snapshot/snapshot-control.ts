@@ -45,11 +45,9 @@ export type SnapshotMessage =
       readonly lastId: number;
       readonly root: number;
       readonly stamp: unknown;
-      /** A release before 0.6 neither sends nor reads it. */
       readonly order?: NodeOrder | undefined;
       /** Whether a recorded state has a `version`. */
       readonly hasVersions?: boolean;
-      /** A release before 0.7 neither sends nor reads them. */
       readonly prefixes?: IdentityPrefixes;
     }
   /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */

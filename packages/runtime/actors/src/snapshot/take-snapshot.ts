@@ -74,10 +74,7 @@ export async function takeSnapshot(
   usual?: AbortSignal,
 ): Promise<SystemSnapshot> {
   check(kernel, options);
-  const { signal = usual, timeout = TIMEOUT_DEFAULT, whenIdle = false } = options;
-  // In an inline system, an explicit `undefined` sets no limit. Programs of earlier releases may rely on that.
-  const isAlone = kernel.nodes.count === 1 && !options.cluster;
-  const { maxBytes = isAlone && 'maxBytes' in options ? Infinity : MAX_BYTES_DEFAULT } = options;
+  const { signal = usual, timeout = TIMEOUT_DEFAULT, whenIdle = false, maxBytes = MAX_BYTES_DEFAULT } = options;
   const until = kernel.timers.now() + timeout;
   const members = options.cluster ? await enlist(kernel, options.cluster, until, signal) : undefined;
   let atOnce = false;

@@ -37,7 +37,7 @@ export async function majoritiesOf(kernel: Kernel, process: string, timeout: num
     });
 }
 
-/** Keeps the valid entries of another process's report. A process of an earlier release sends none. */
+/** Keeps the valid entries of another process's report. */
 export function readMajorities(given: unknown): Majority[] {
   const isNames = (list: unknown): list is string[] =>
     Array.isArray(list) && list.every((id) => typeof id === 'string');

@@ -56,14 +56,12 @@ function writeTo(call: Call, descriptor: number, chunk: Chunk): void {
   print(call, descriptor === 1 ? 'info' : 'error', Buffer.from(chunk).toString(), () => stream.write(chunk));
 }
 
-/** The output of the scenario, and of processes before their separation, is printed. That real I/O follows the event. */
+/** The output of the scenario is printed. That real I/O follows the event. */
 function print({ node, thread }: Call, level: LogLevel, text: string, printReally: () => void): void {
   const { host, process } = thread;
-  const { separation, logs } = node.environment;
-  if (process === undefined || !separation.hasBegun) node.afterEvent(printReally);
-  const log = separation.hasBegun ? logs : separation.printed;
+  if (process === undefined) node.afterEvent(printReally);
   for (const line of stripVTControlCharacters(text).split('\n'))
-    if (line !== '') process?.logged({ at: host.world.now, node: host.label, ...parseLine(line, level) }, log);
+    if (line !== '') process?.logged({ at: host.world.now, node: host.label, ...parseLine(line, level) });
 }
 
 /** Reads the level and the message of a structured log line. */

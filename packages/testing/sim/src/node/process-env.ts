@@ -1,5 +1,4 @@
 /** Gives each incarnation its own `process.env`: the real variables, with its own changes on top. */
-import type { Separation } from './separation.ts';
 
 /** The machine's proxy is not part of the simulated network. */
 const PROXY = /^(npm_config_)?((https?|all)_)?proxy$/i;
@@ -7,11 +6,7 @@ const PROXY = /^(npm_config_)?((https?|all)_)?proxy$/i;
 type Key = string | symbol;
 
 /** @param owner Returns the running incarnation, or `undefined` for code that uses the real variables. */
-export function separateEnv(
-  real: NodeJS.ProcessEnv,
-  separation: Separation,
-  owner: () => object | undefined,
-): NodeJS.ProcessEnv {
+export function separateEnv(real: NodeJS.ProcessEnv, owner: () => object | undefined): NodeJS.ProcessEnv {
   const changesByOwner = new WeakMap<object, Map<Key, string | undefined>>();
 
   function changes(): Map<Key, string | undefined> | undefined {
@@ -23,15 +18,13 @@ export function separateEnv(
 
   function read(key: Key): unknown {
     const own = changes();
-    const isOwn = own !== undefined && ((separation.hasBegun && own.has(key)) || PROXY.test(String(key)));
+    const isOwn = own !== undefined && (own.has(key) || PROXY.test(String(key)));
     return isOwn ? own.get(key) : Reflect.get(real, key);
   }
 
   /** Returns `false` if no process is running. */
   function change(key: Key, value: string | undefined): boolean {
-    if (changes()?.set(key, value) === undefined) return false;
-    separation.shareVariable(String(key), value);
-    return true;
+    return changes()?.set(key, value) !== undefined;
   }
 
   const write = (key: Key, value: unknown): boolean => change(key, String(value)) || Reflect.set(real, key, value);

@@ -158,7 +158,6 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
       this.environment.loop.fail(error);
       throw error;
     }
-    this.environment.separation.begin();
     return await this.modules.of(this.main).runEntry(url);
   }
 
@@ -337,9 +336,9 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     if (this.environment.isShown(actor)) this.environment.world.tracer?.tell(handling.label());
   }
 
-  logged(entry: LogEntry, logs = this.environment.logs): void {
+  logged(entry: LogEntry): void {
     if (!this.main.isAlive) return;
-    appendLog(logs, entry);
+    appendLog(this.environment.logs, entry);
     const { level, text, fields } = entry;
     const cause = fields['err'] instanceof Error ? `: ${fields['err'].message}` : '';
     if (level !== 'debug' && level !== 'trace') this.environment.world.tracer?.tell(`${level}: ${text ?? ''}${cause}`);
@@ -354,7 +353,7 @@ export class Incarnation implements HostedProcess, SystemLauncher, ClusterProces
     // signal-exit wraps `process.emit` instead of listening.
     const emit = () => (hasOwnProcess() ? process.emit('exit', code) : this.events.emit('exit', code));
     try {
-      // Release 0.4 ran no listeners, so its simulations may have some that cannot be simulated.
+      // A library's listener may use an API that cannot be simulated.
       const blocked = loop.tolerate(() => context.run(this, emit));
       if (blocked !== undefined) countIn(evidence.caveats, `An 'exit' listener was interrupted. ${errorText(blocked)}`);
     } catch (error) {

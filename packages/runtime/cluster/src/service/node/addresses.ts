@@ -106,7 +106,6 @@ export class Addresses implements ReferenceHook {
     const definition = this.allowed.byKey(key)?.name ?? key.slice(key.indexOf('#') + 1);
     if (seal === undefined && !this.ownSeals.has(ref)) this.ownSeals.set(ref, this.sealOf(node, id, definition));
     const data = [this.encodeNode(node), id, definition, kinds, streams, name, seal ?? this.ownSeals.get(ref)];
-    // Release 0.6 ignores the identity.
     const identity = this.identities.restoredIdentity(ref);
     if (identity !== undefined) data.push(identity);
     return data;
