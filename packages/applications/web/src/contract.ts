@@ -44,9 +44,15 @@ export interface Operation<Input = Encoded> extends Target<Input> {
   readonly requestId?: string | undefined;
   /** How long the gateway may go on retrying the call, in milliseconds. */
   readonly timeout?: number | undefined;
-  /** The `user` of a receipt. The call fails if the frame is from another. */
+  /** The `user` of a receipt, or a result of `namedUser`. The call fails if the frame is from another. */
   readonly user?: string | undefined;
 }
+
+/** Names a user by id. No digest begins with this character. */
+export const namedUser = (id: string): string => `=${id}`;
+
+/** The standard headers that carry credentials. */
+export const TOKENS: readonly string[] = ['authorization', 'cookie'];
 
 /**
  * The input of the procedure `session`, which yields messages. Each frame takes the session's updates over from the one
@@ -85,6 +91,8 @@ export interface Receipt {
   /** The session's streams wait while the client has not confirmed this many characters of updates. */
   readonly window: number;
   readonly canUpgrade: boolean;
+  /** Those of `TOKENS` that the HTTP request had. A browser adds some that the client cannot see. */
+  readonly tokens?: readonly string[];
 }
 
 /** An item of a stream, or the answer to a call. With `isError`, the value is a `Failure`. */

@@ -15,7 +15,7 @@ export const WEB_ERRORS = {
   TROUPE_WEB_STREAM_GAP:
     'Values of a streaming handler may have been lost, because its session or its source ended. Open it again, and read the state to catch up.',
   TROUPE_WEB_USER_CHANGED:
-    "Another user signed in while a call was being retried, so it was not sent in their name. Repeat it with the first user's credentials.",
+    "The credentials belong to another user than the one who made the call, so it was not run in their name. Repeat it with the first user's credentials.",
   TROUPE_WEB_UNAVAILABLE:
     'The gateway could not be reached or is stopping, or a stream lost its connection. Try again later.',
   TROUPE_WEB_OUTCOME_UNKNOWN:

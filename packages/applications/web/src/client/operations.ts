@@ -25,6 +25,8 @@ export interface Entry {
   /** Whether a frame may have left as the call's user. From then on the call names `user`, if that is known. */
   isTried: boolean;
   user: string | undefined;
+  /** Whether the call has had to wait before the gateway named its user, so that a cookie may have changed. */
+  isDelayed?: true;
 }
 
 const UNDECODABLE: Failure = {
@@ -65,13 +67,14 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader, headers?: Headers, user?: string): void {
+  add(task: PendingCall | Reader, headers?: Headers, knownUser?: string): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
       return;
     }
     const id = ++this.#lastId;
+    const user = (task instanceof PendingCall ? task.user : undefined) ?? knownUser;
     const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
     const entry: Entry = { id, task, ...flags, headers, isTried: user !== undefined, user };
     this.entries.set(id, entry);

@@ -1,5 +1,6 @@
 /** Sends one request to the gateway, and finds out whether a failed one can have reached it. */
 
+import { createParser } from 'eventsource-parser';
 import { type Failure, HEARTBEAT, RPC_PATH, serializer } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
@@ -80,12 +81,11 @@ export class Transport {
 
 async function* eventsOf(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   const [reader, decoder] = [body.getReader(), new TextDecoder()];
-  let rest = '';
+  const events: string[] = [];
+  const parser = createParser({ onEvent: ({ data }) => void events.push(data) });
   for (let read = await reader.read(); !read.done; read = await reader.read()) {
-    const lines = decoder.decode(read.value, { stream: true }).split('\n');
-    lines[0] = rest + lines[0];
-    rest = lines.pop() as string;
-    for (const line of lines) if (line.startsWith('data: ')) yield line.slice(6);
+    parser.feed(decoder.decode(read.value, { stream: true }));
+    yield* events.splice(0);
   }
 }
 
@@ -126,7 +126,7 @@ function procedureUrl(url: string | URL): URL {
   throw optionInvalid(`Expected url to be the HTTP URL of a gateway, got ${url}.`);
 }
 
-const unavailable = (message: string, cause?: unknown): RequestFailure => ({
+export const unavailable = (message: string, cause?: unknown): RequestFailure => ({
   code: 'TROUPE_WEB_UNAVAILABLE',
   kind: 'unavailable',
   message,

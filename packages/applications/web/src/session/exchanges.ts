@@ -2,7 +2,15 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
-import { decode, FRAME_OPERATIONS_MAX, type Frame, type Message, type Operation } from '../contract.ts';
+import {
+  decode,
+  FRAME_OPERATIONS_MAX,
+  type Frame,
+  type Message,
+  namedUser,
+  type Operation,
+  type Receipt,
+} from '../contract.ts';
 import { invalid, notFound, stopping, tooDeep, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { failureOf } from '../server/failures.ts';
@@ -34,7 +42,7 @@ export class Exchanges {
   }
 
   /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE */
-  async open(caller: Caller, body: unknown, canUpgrade: boolean): Promise<Link> {
+  async open(caller: Caller, body: unknown, connection: Pick<Receipt, 'canUpgrade' | 'tokens'>): Promise<Link> {
     const { host, limits, revocations } = this.#surroundings;
     const { user } = caller;
     const frame = frameOf(body);
@@ -59,7 +67,7 @@ export class Exchanges {
     const link: Link = new Link(
       host,
       {
-        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, window, canUpgrade } },
+        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, window, ...connection } },
         read: (deliver) =>
           own === undefined ? void Promise.resolve(home.read(address)).then(deliver) : own.read(address.link, deliver),
         close: () => {
@@ -155,8 +163,8 @@ export class Exchanges {
     const { verb, group, name, key } = operation;
     const route = table.get(group)?.get(name);
     if (route === undefined || route.verb !== verb) throw notFound();
-    if (operation.user !== undefined && operation.user !== scopedId(user))
-      throw webError('TROUPE_WEB_USER_CHANGED', 'The call was made by another user, and was not retried as this one.');
+    if (operation.user !== undefined && operation.user !== namedUser(user.id) && operation.user !== scopedId(user))
+      throw webError('TROUPE_WEB_USER_CHANGED', 'The call was made by another user, and was not run as this one.');
     const input = inputOf(operation);
     if (route.verb === 'ask') return admit(route, { user, key, name }, input, limits.depth);
     return admitStream(host.log, route, user, { group, name, key, input }, limits.depth);

@@ -153,7 +153,7 @@ export class Sockets {
       if (connection.isRetired || Buffer.byteLength(text) > this.#surroundings.limits.bodyBytes)
         throw webError('TROUPE_WEB_UNAVAILABLE', 'The socket does not take this frame. Send it as a request.');
       const user = await this.#authenticate(connection.request);
-      link = await this.#exchanges.open({ ...connection.caller, user }, parseJson(text), true);
+      link = await this.#exchanges.open({ ...connection.caller, user }, parseJson(text), { canUpgrade: true });
     } catch (error) {
       yield JSON.stringify({ error: failureOf(error, this.#surroundings.host.log, 'session') } satisfies Message);
       return;

@@ -1,0 +1,132 @@
+/** Random runs of calls, sign-ins and faults, compared with a plain list of the calls in the order in which they were made. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createServer } from 'node:http';
+import { createSystem } from 'troupe';
+import { type ClientOptions, createClient, type GatewayError } from 'troupe/client';
+import { describe, expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
+import { allUp, simulateProcesses } from '../simulate.ts';
+import { type Api, startApi } from './api.fixture.ts';
+
+const URL = 'http://server:3000/api';
+const CREDENTIALS = ['token', 'token for each request', 'cookie', 'token of an async context'] as const;
+const FAULTS = ['none', 'none', 'none', 'unavailable', 'lost response', 'delay'] as const;
+const CALLS = 8;
+
+interface Setup {
+  readonly credentials: (typeof CREDENTIALS)[number];
+  /** Whether the client has the option `user`. */
+  readonly isNamed: boolean;
+}
+
+interface Call {
+  /** What the log shows if it runs as the user who made it. */
+  readonly line: string;
+  readonly user: string;
+  outcome?: 'applied' | 'unknown' | 'failed';
+}
+
+async function server() {
+  const api = await startApi(await createSystem({ nodes: 'inline' }), 'memory');
+  createServer((request, response) => {
+    request.headers.authorization ??= request.headers.cookie as string;
+    api.gateway.handle(request, response);
+  }).listen(3000);
+}
+
+/** The log has the applied calls once, each user's in order, and no call that has failed. */
+async function expectLogOf(calls: readonly Call[]): Promise<void> {
+  const reader = createClient<Api>({ url: URL, headers: { authorization: 'reader' } }).room('a');
+  const count = await reader.ask.post('end');
+  const log: string[] = [];
+  for await (const { event } of reader.follow.events()) if (log.push(event) === count) break;
+  log.pop();
+  const expected = calls.filter(
+    ({ outcome, line }) => outcome === 'applied' || (outcome === 'unknown' && log.includes(line)),
+  );
+  expect(log.toSorted()).toEqual(expected.map(({ line }) => line).sort());
+  for (const user of new Set(calls.map((call) => call.user))) {
+    const applied = calls.filter((call) => call.user === user && call.outcome === 'applied').map(({ line }) => line);
+    expect(log.filter((line) => applied.includes(line))).toEqual(applied);
+  }
+}
+
+function play({ credentials, isNamed }: Setup, seed: number): Promise<unknown> {
+  const setup = { seed, processes: { server }, nodeApis: 'simulate', safetyTicks: 600_000 } as const;
+  return simulateProcesses(setup, async (world) => {
+    await allUp(world);
+    const context = new AsyncLocalStorage<string>();
+    const isShared = credentials === 'token of an async context';
+    let [signedIn, serial, faults, throws] = ['u0', 0, 4, 0];
+    /** The tokens up to this serial have been revoked. */
+    let revoked = -1;
+    const current = (): string => context.getStore() ?? signedIn;
+    const headers: ClientOptions['headers'] = () => {
+      if (throws-- > 0) throw new Error('The token service is down.');
+      if (credentials === 'cookie') return {};
+      return { authorization: `${current()} Infinity ${credentials === 'token for each request' ? ++serial : serial}` };
+    };
+    const { ask } = createClient<Api>({
+      url: URL,
+      headers,
+      ...(isNamed && { user: current }),
+      async fetch(request, init) {
+        const sent = new Headers(request.headers);
+        if (credentials === 'cookie') sent.set('cookie', signedIn);
+        const body = await request.text();
+        const fault = faults > 0 ? world.pick('fault', FAULTS) : 'none';
+        if (fault !== 'none') faults--;
+        if (fault === 'delay') await world.sleep(world.choose('delay', 300));
+        if (fault === 'unavailable') return new Response(null, { status: 503 });
+        if (Number(sent.get('authorization')?.split(' ')[2]) <= revoked) return new Response(null, { status: 401 });
+        const response = await fetch(request.url, { ...init, method: 'POST', headers: sent, body });
+        if (fault === 'lost response') throw new TypeError('reset');
+        return response;
+      },
+    }).room('a');
+
+    // Without `user`, the client takes the last user of a cookie or of late headers for the caller, so none returns.
+    const mayThrow = world.choose('token service', 2) === 1;
+    const mayReturn = isNamed || isShared || (credentials !== 'cookie' && !mayThrow);
+    const calls: Call[] = [];
+    const pending: Promise<unknown>[] = [];
+    let lastSignIn = 0;
+    async function signIn(index: number): Promise<void> {
+      // The browser reads its cookie in a later task than the call's.
+      await world.sleep(1 + world.choose('time until the sign-in', 100));
+      [signedIn, revoked, lastSignIn] = [`u${mayReturn ? world.choose('user', 2) : index + 1}`, serial++, index];
+    }
+    for (let index = 0; index < CALLS; index++) {
+      if (!isShared && world.choose('sign in', 3) === 2) await signIn(index);
+      const user = isShared ? `u${world.choose('user', 2)}` : signedIn;
+      const call: Call = { user, line: `${user}: ${index}` };
+      throws = mayThrow ? Number(world.choose('throw', 4) === 3) : 0;
+      const reply = isShared ? context.run(user, () => ask.post(`${index}`)) : ask.post(`${index}`);
+      calls.push(call);
+      pending.push(
+        reply.then(
+          () => (call.outcome = 'applied'),
+          ({ kind }: GatewayError) => (call.outcome = kind === 'outcome-unknown' ? 'unknown' : 'failed'),
+        ),
+      );
+      const pause = world.pick('pause', ['none', 'short', 'answer']);
+      if (pause !== 'none') await (pause === 'short' ? world.sleep(world.choose('time', 200)) : pending.at(-1));
+    }
+    await Promise.all(pending);
+
+    await expectLogOf(calls);
+    if (isNamed) expect(calls.slice(lastSignIn).filter(({ outcome }) => outcome !== 'applied')).toEqual([]);
+  });
+}
+
+describe.each(CREDENTIALS)('a call with a %s', (credentials) => {
+  const seeds = Array.from({ length: repetitions(40) }, (_, seed) => seed);
+
+  it('runs once, in order and as the user who made it, or fails', async () => {
+    for (const seed of seeds) await play({ credentials, isNamed: false }, seed);
+  });
+
+  it('also succeeds while its user is signed in, if the client has the option user', async () => {
+    for (const seed of seeds) await play({ credentials, isNamed: true }, seed);
+  });
+});
