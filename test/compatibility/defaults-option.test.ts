@@ -3,9 +3,9 @@ import { createSystem } from 'troupe';
 import { defineBenchmark } from 'troupe/bench';
 import { createClient } from 'troupe/client';
 import * as raft from 'troupe/raft';
-import { defineProcessSimulation } from 'troupe/sim';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
+import { simulateProcesses } from '../simulate.ts';
 
 type Defaults = 'recommended' | '0.4';
 
@@ -14,8 +14,7 @@ const USES: Record<string, (defaults: Defaults) => Promise<unknown>> = {
   testSystem: async (defaults) => testSystem({ defaults })[Symbol.asyncDispose](),
   createClient: async (defaults) => void createClient({ defaults, url: 'http://localhost/api' }),
   defineBenchmark: async (defaults) => defineBenchmark({ defaults, setup() {}, run() {} }),
-  defineProcessSimulation: async (defaults) =>
-    defineProcessSimulation({ name: 'idle', defaults, processes: { a() {} }, async run() {} }),
+  'a simulation of processes': (defaults) => simulateProcesses({ defaults, processes: { a() {} } }, async () => {}),
   'raft.restore': (defaults) =>
     raft
       .restore('missing', { defaults, name: 'new', nodes: ['a'], directory: 'unused' })

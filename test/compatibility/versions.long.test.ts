@@ -5,19 +5,17 @@ import { hasNatsServer, startNats } from '@troupe/nats/testing';
 import { generateKeys } from 'troupe/pbft';
 import { expect, it, onTestFailed, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-/** Release 0.6, the last one without versions. */
-const RELEASE = 'e0674d57';
 const processes = ['a', 'b', 'c', 'd'];
 const onAllEngines = (value: unknown) => Array(4).fill(value);
 
-it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
-  'replication: a machine keeps its version beside a member of 0.6, which cannot return after the switch (needs nats-server and Git)',
+it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
+  'replication: a machine switches its version beside members of the previous release (needs nats-server and Git)',
   { tags: 'full', timeout: 600_000 },
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     await using broker = await startNats();
     using children = new DisposableStack();
     const shared = {
@@ -48,28 +46,17 @@ it.skipIf(!hasNatsServer() || !hasCommit(RELEASE))(
       await call(name, { ...shared, name });
     }
 
+    const rootOf = (name: string): string => (name < 'c' ? ROOT : release.path);
     // The founders differ, so the group starts at version 1.
-    await Promise.all(processes.map((name) => (name === 'd' ? deploy(name, release.path, 1) : deploy(name, ROOT, 2))));
+    await Promise.all(processes.map((name) => deploy(name, rootOf(name), name === 'd' ? 1 : 2)));
     expect(await call('a', ['add'])).toEqual(onAllEngines(1));
     expect(await call('d', ['add'])).toEqual(onAllEngines(2));
-    expect(await call('a', ['upgrade', ['d']])).toEqual(onAllEngines('TROUPE_SERVICE_FEATURE_UNAVAILABLE'));
-    await deploy('d', ROOT, 2);
-    await deploy('d', release.path, 1);
-    expect(await call('d', ['add'])).toEqual(onAllEngines(3));
-    await deploy('d', ROOT, 2);
+    await deploy('d', release.path, 2);
     const upgrade = async () => expect(await call('a', ['upgrade', []])).toEqual(onAllEngines(2));
     await vi.waitFor(upgrade, { timeout: 120_000, interval: 1_000 });
-    expect(await call('d', ['add'])).toEqual(onAllEngines(113));
+    expect(await call('d', ['add'])).toEqual(onAllEngines(112));
+    await deploy('d', ROOT, 2);
+    expect(await call('d', ['add'])).toEqual(onAllEngines(122));
     expect(log).not.toMatch(/deterministic|differs|other results/);
-
-    await deploy('d', release.path, 1);
-    const rejections = {
-      Raft: 'SNAPSHOT_MALFORMED',
-      Paxos: 'SNAPSHOT_MALFORMED',
-      Pbft: 'OTHER_MACHINE',
-      Broadcast: 'format 3',
-    };
-    for (const [group, reason] of Object.entries(rejections))
-      await vi.waitFor(() => expect(log).toMatch(new RegExp(`${group}/d.*${reason}`)), { timeout: 30_000 });
   },
 );

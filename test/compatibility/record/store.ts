@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { startPostgres } from '../../entity/postgres.fixture.ts';
 import { quietSystem } from '../fixtures/services.ts';
-import { ALL_STORES, defaultsOf } from '../fixtures/stores/catalogue.ts';
+import { ALL_STORES } from '../fixtures/stores/catalogue.ts';
 import { mode } from '../fixtures/stores/definitions.ts';
 import { type Interrupted, MARKERS } from '../fixtures/stores/markers.ts';
 import type { Store } from '../fixtures/stores/stores.ts';
@@ -13,7 +13,7 @@ import { dumpPostgres } from './postgres-dump.ts';
 
 const [name = '', directory = '', form] = process.argv.slice(2);
 const store = ALL_STORES[name] as Store;
-const system = await quietSystem(defaultsOf(name));
+const system = await quietSystem();
 mode.isRecording = true;
 
 async function write(storage: object) {
@@ -39,6 +39,6 @@ else if (form === 'closed') {
   using scratch = mkdtempDisposableSync(join(tmpdir(), 'original-'));
   const restore = join(directory, '../backup');
   await (await write({ directory: scratch.path, create: true })).backup(restore);
-  if (form === 'restored') await store.start(await quietSystem(defaultsOf(name)), { directory, restore });
+  if (form === 'restored') await store.start(await quietSystem(), { directory, restore });
 }
 process.kill(process.pid, 'SIGKILL');
