@@ -72,13 +72,13 @@ describe('with redeliver: unbegun', () => {
     const { run, journal } = await start('unbegun');
     await using _ = run;
     const up = run.event('node-up');
-    for (let n = 1; n <= 4; n++) journal.tell.note({ n, padding: 'x'.repeat(300_000) });
-    await until(() => lines().length === 4);
+    for (let n = 1; n <= 20; n++) journal.tell.note({ n, padding: 'x'.repeat(300_000) });
+    await until(() => lines().length === 20);
     await run.system.kill('n1');
     await up;
-    for (let n = 5; n <= 10; n++) journal.tell.note({ n, padding: 'x' });
+    for (let n = 21; n <= 26; n++) journal.tell.note({ n, padding: 'x' });
     expect(await journal.ask.ping()).toBe('pong');
-    expect(lines().slice(4)).toEqual(numbers(5, 10).map((n) => `${n}:1`));
+    expect(lines().slice(20)).toEqual(numbers(21, 26).map((n) => `${n}:1`));
     expect(sum(run, 'deadMalformed')).toBe(0);
   });
 

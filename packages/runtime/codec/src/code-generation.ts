@@ -64,5 +64,6 @@ export class Constants {
 
 /** Interns a string by using it as a property key. The result is not a slice, and is identical to an equal literal. */
 export function interned(text: string): string {
-  return Object.keys({ [text]: 0 })[0] as string;
+  // An object without a prototype is a hash table, so V8 creates no hidden class for the key.
+  return Object.keys({ __proto__: null, [text]: 0 })[0] as string;
 }

@@ -54,7 +54,8 @@ export class TextSite {
 
   private writeOther(out: ByteWriter, text: string, at: number): number {
     const end = out.string(text, at);
-    if (this.changes < CHANGES_MAX && end - at === text.length + 1 && text.length <= LENGTH_MAX)
+    // Only an ASCII string outside a bundle has this header.
+    if (this.changes < CHANGES_MAX && text.length <= LENGTH_MAX && out.bytes[at] === (0xa0 | text.length))
       this.keep(out, text, at, end);
     return end;
   }

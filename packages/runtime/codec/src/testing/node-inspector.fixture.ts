@@ -1,7 +1,11 @@
 /** The inspector of a production host. */
 
 import * as util from 'node:util';
-import { setFlagsFromString } from 'node:v8';
+import { isStringOneByteRepresentation, setFlagsFromString } from 'node:v8';
 import { type ValueInspector, valueInspector } from '../values/inspector.ts';
 
-export const nodeInspector: ValueInspector = valueInspector(util, setFlagsFromString);
+export const nodeInspector: ValueInspector = valueInspector(
+  util,
+  setFlagsFromString,
+  () => isStringOneByteRepresentation,
+);

@@ -8,7 +8,10 @@ type Send = <T>(value: T) => T;
 function stream(encode: (encoder: Encoder, value: unknown) => Uint8Array, isInProcess = false): Send {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
-  if (isInProcess) encoder.stayInProcess();
+  if (isInProcess) {
+    encoder.stayInProcess();
+    encoder.announceKeys();
+  }
   return (value) => {
     const bytes = encode(encoder, value);
     return decoder.decode(bytes, 0, bytes.length, encoder.takeTransfers()) as never;

@@ -84,6 +84,6 @@ test.each([['x'.repeat(300)], [ids(40)]])(
     const receive = (frame: Uint8Array) => new Decoder({ untrusted: true }).decode(frame, 0, frame.length);
     expect(receive(encoder.encode(value))).toEqual(value);
     encoder.stayInProcess();
-    expect(() => receive(encoder.encode(value))).toThrow(/unknown extension/);
+    expect(() => receive(encoder.encode(value))).toThrow(/unknown (extension|token)/);
   },
 );

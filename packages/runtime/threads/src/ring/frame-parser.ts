@@ -88,7 +88,7 @@ export class FrameParser {
       } else if ((flags & (frames.FLAG_EXTRA | frames.FLAG_OUT_OF_BAND)) !== 0) throw BAD_HEADER;
       if ((flags & frames.FLAG_OUT_OF_BAND) !== 0) ({ payload, extra } = this.takeLarge(words, start, end, flags));
       else {
-        if ((flags & frames.FLAG_PAYLOAD) !== 0) payload = this.decoder.decode(view.bytes, start, payloadEnd);
+        if ((flags & frames.FLAG_PAYLOAD) !== 0) payload = this.decodePayload(view.bytes, start, payloadEnd, end);
         else if (payloadEnd !== start) throw BAD_HEADER;
         if ((flags & frames.FLAG_EXTRA) !== 0) extra = this.decoder.decode(view.bytes, payloadEnd, end);
       }
@@ -147,7 +147,12 @@ export class FrameParser {
     if (hasPayload) {
       if (payloadPart?.bytes.byteLength !== payloadBytes) throw BAD_PART;
       this.bytes += payloadBytes + movedBytes(payloadPart.transfers);
-      payload = this.decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
+      try {
+        payload = this.decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
+      } catch (thrown) {
+        if (extraPart !== undefined) this.readAnnouncements(extraPart.bytes, 0, extraPart.bytes.byteLength);
+        throw thrown;
+      }
       freeDecoded(payloadPart.bytes);
     }
     if (hasExtra) {
@@ -156,5 +161,23 @@ export class FrameParser {
       extra = this.decoder.decode(extraPart.bytes, 0, extraBytes);
     }
     return { payload, extra };
+  }
+
+  private decodePayload(bytes: Uint8Array, start: number, payloadEnd: number, end: number): unknown {
+    try {
+      return this.decoder.decode(bytes, start, payloadEnd);
+    } catch (thrown) {
+      if (payloadEnd !== end) this.readAnnouncements(bytes, payloadEnd, end);
+      throw thrown;
+    }
+  }
+
+  /** Decodes the extra value of a rejected frame, because the frames that follow may depend on its announcements. */
+  private readAnnouncements(bytes: Uint8Array, start: number, end: number): void {
+    try {
+      this.decoder.decode(bytes, start, end);
+    } catch {
+      // The frame is reported with the error of its payload.
+    }
   }
 }

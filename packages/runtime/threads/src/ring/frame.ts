@@ -127,6 +127,8 @@ export interface FrameEncoder {
   announceAnew?(): void;
   /** Called before the first frame. From then on, `transfers` may include shared memory. */
   stayInProcess?(): void;
+  /** Called before the first frame of a ring whose reader is never replaced. */
+  announceKeys?(): void;
   /** Called before the first frame. From then on, a shape is announced only if it fits in the log. */
   logTo?(log: AnnouncementLog): void;
   /**

@@ -218,22 +218,48 @@ describe('a ring', () => {
     };
     const credit = { credit: 1 };
     const debit = { debit: 1 };
-    // A shape is announced on its second use.
-    for (const payload of [credit, credit, debit]) put(payload);
+    // A shape is announced once it has repeated.
+    const many = (payload: object): object[] => Array.from({ length: 20 }, () => ({ ...payload }));
+    for (const payload of [many(credit), credit]) put(payload);
     put(credit, true);
     reader.drain(10, sink);
     // The writer learns of the rejection when it flushes this frame.
     put(credit);
-    put(debit, true);
+    put(many(debit), true);
     put(debit);
     reader.drain(10, sink);
-    expect(sink.payloads).toEqual([credit, credit, debit, credit]);
+    expect(sink.payloads).toEqual([many(credit), credit, credit]);
     for (let n = 0; n < 3; n++) {
       put(debit);
       reader.drain(10, sink);
     }
-    expect(sink.payloads.slice(4)).toEqual([debit, debit]);
+    expect(sink.payloads.slice(3)).toEqual([debit, debit]);
   });
+
+  it.each([0, 5_000])(
+    'delivers the frames behind one with %i bytes of padding whose ref cannot be decoded',
+    (padding) => {
+      class Ref {}
+      const references = {
+        is: (value: object) => value instanceof Ref,
+        encode: () => 1,
+        decode: (): object => JSON.parse(''),
+      };
+      const memory = createRingMemory(4096);
+      const { bell } = sleepingBell();
+      const outOfBand = new LoopbackOutOfBand();
+      const encoder = new Encoder({ inspector: valueInspector(util), references });
+      const writer = new RingWriter(memory, encoder, { doorbell: bell, outOfBand });
+      const reader = new RingReader(memory, new Decoder({ references }), { writerDoorbell: bell, outOfBand });
+      const sink = new RecordingSink();
+      const payload = [{ credit: 1 }, { credit: 2 }, new Ref(), 'x'.repeat(padding)];
+      writer.write(1, 0, 1, 0, 0, 0, payload, { context: 1 });
+      for (const credit of [3, 4]) tell(writer, { credit });
+      writer.flush();
+      reader.drain(10, sink);
+      expect(sink.payloads).toEqual([{ credit: 3 }, { credit: 4 }]);
+    },
+  );
 
   it('rejects field values that do not fit in the header', () => {
     const { writer } = ends();
