@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Subject } from '../subjects/subject.ts';
 import { figuresPage } from './figures-page.ts';
+import { publishedRun } from './published-run.ts';
 import type { Document, Result } from './result.ts';
 
 const MACHINE: Document['machine'] = {
@@ -50,6 +51,25 @@ test('takes a row and its ratio from the last run that has the row', () => {
   const page = figuresPage(runs, [...SUBJECTS, { name: 'erlang', kind: 'peer', note: 'a peer', suites: {} }]);
   expect(page).toContain('| `counting`, messages/s | 8.00M | 2.00M |\n');
   expect(page).toContain('| Erlang | **4×** `counting` | the only workload |');
+});
+
+test('a page that is read back keeps its figures, and a later run replaces only its own rows', () => {
+  const varied = { ...result('counting', 'troupe', 12_300), min: 0.25, max: 4.5e9 };
+  const earlier = {
+    machine: MACHINE,
+    results: [varied, result('counting', 'nact', 812), result('ping-pong', 'nact', 2e6)],
+  };
+  const later = {
+    machine: { ...MACHINE, date: '2026-02-03T00:00:00.000Z' },
+    results: [result('ping-pong', 'troupe', 9e6)],
+  };
+  const page = figuresPage([earlier], SUBJECTS);
+  expect(figuresPage([publishedRun(page)], SUBJECTS)).toBe(page);
+  const updated = figuresPage([publishedRun(page), later], SUBJECTS);
+  expect(updated).toBe(figuresPage([earlier, later], SUBJECTS));
+  expect(updated).toContain('Measured from 2026-01-02 to 2026-02-03: A processor');
+  expect(publishedRun(updated).results).toHaveLength(3);
+  expect(() => publishedRun('# Figures')).toThrow('does not state');
 });
 
 test('marks a ratio that is printed as 1', () => {

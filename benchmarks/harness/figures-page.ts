@@ -28,7 +28,7 @@ export function figuresPage(runs: readonly Document[], subjects: readonly Subjec
   const comparisons = compare(results);
   return `${[
     '# Figures',
-    `${conditions(first.machine)} \`node benchmarks/figures.ts\` generates this page.`,
+    `${conditions(first.machine, runs)} \`node benchmarks/figures.ts\` generates this page.`,
     `Each subject runs in its own process and is warmed up first. The subjects of a workload take turns. A figure is the median of ${samplesOf(results)} samples, with their range. ` +
       'All cells of a row, and its ratios, come from one run. An empty cell was not measured, and a suite may have more workloads and peers than are shown. ' +
       'Compare figures within a row only. Even a ratio can differ severalfold between machines. ' +
@@ -53,9 +53,11 @@ function samplesOf(results: readonly Result[]): string {
   return [...new Set([Math.min(...samples), Math.max(...samples)])].join(' to ');
 }
 
-function conditions({ cpu, cores, memory, os, node, erl, date }: Machine): string {
+function conditions({ cpu, cores, memory, os, node, erl }: Machine, runs: readonly Document[]): string {
+  const days = [...new Set(runs.map(({ machine }) => machine.date.slice(0, 10)))].sort();
+  const when = days.length === 1 ? `on ${days[0]}` : `from ${days[0]} to ${days.at(-1)}`;
   const erlang = erl === null ? '' : `, Erlang/OTP ${erl}`;
-  return `Measured on ${date.slice(0, 10)}: ${cpu}, ${cores} cores, ${Math.round(memory / 2 ** 30)} GiB, ${os}, Node ${node}${erlang}.`;
+  return `Measured ${when}: ${cpu}, ${cores} cores, ${Math.round(memory / 2 ** 30)} GiB, ${os}, Node ${node}${erlang}.`;
 }
 
 function section(

@@ -14,6 +14,9 @@ test('shows the rate and the ratio of each row, from the measurements of --headl
   );
   const table = readmeTable(results);
   expect(table).toContain('| Small tasks | 90.0 | **0.5×** piscina |');
+  expect(table).toMatch(
+    /\| Small one-way messages.*\n\| Asks between threads with real JSON.* \*\*0.5×\*\* MessagePort/,
+  );
   expect(table).toContain('| Actors on one thread | 45.0 to 90.0 | **0.25× to 0.5×** Erlang |');
   expect(table.match(/^\| Raft.* hashicorp\/raft, .* with added batching \|$/gm)).toHaveLength(3);
   expect(table).toContain('**90%** of the rate without');

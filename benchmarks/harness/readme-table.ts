@@ -17,12 +17,25 @@ interface Row {
 
 const HASHICORP = ['hashicorp', 'hashicorp:packed'];
 const SMALL_MESSAGES = ['counting-small', 'counting-realistic'];
+const REAL_VALUES = ['real-json', 'real-text'];
 
 const ROWS: readonly Row[] = [
-  { title: 'One-way messages between threads', suite: 'threads', workloads: SMALL_MESSAGES, peers: ['messageport'] },
+  {
+    title: 'Small one-way messages between threads',
+    suite: 'threads',
+    workloads: SMALL_MESSAGES,
+    peers: ['messageport'],
+  },
+  {
+    title: 'Asks between threads with real JSON and text',
+    suite: 'threads',
+    workloads: REAL_VALUES,
+    peers: ['messageport'],
+  },
   { title: 'Actors on one thread', suite: 'local', peers: ['erlang'], subjects: ['troupe', 'troupe:async'] },
   { title: 'Bank transfers between actors', suite: 'savina', workloads: ['bank'], peers: ['erlang'] },
   { title: 'Small tasks', suite: 'tasks', workloads: ['small-256'], peers: ['piscina'] },
+  { title: 'Tasks with real JSON and text', suite: 'tasks', workloads: REAL_VALUES, peers: ['piscina'] },
   { title: 'Tasks of 10 ms', suite: 'tasks', workloads: ['cpu-10ms'], peers: ['piscina'] },
   { title: 'Raft, 256 concurrent puts to disk', suite: 'raft', workloads: ['put-durable-256'], peers: HASHICORP },
   { title: 'Raft, 256 puts in memory', suite: 'raft', workloads: ['put-memory-256'], peers: HASHICORP },

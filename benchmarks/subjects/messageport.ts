@@ -5,7 +5,8 @@ import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
 import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';
-import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
+import type { RealValue } from '../workloads/real-values.ts';
+import { type Echo, realValueWorkloads, roundTripWorkloads } from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
 import { payloads } from './messageport.payloads.ts';
 import type { Prepare, Subject } from './subject.ts';
@@ -23,6 +24,7 @@ export const subjects: readonly Subject[] = [
         'counting-realistic': () => counting(realistic),
         'counting-realistic-cold': () => coldBench(import.meta.url),
         ...roundTripWorkloads(echo),
+        ...realValueWorkloads(() => requests((id, value: RealValue) => ({ type: 'fingerprint', id, value }))),
         'ask-1-busy': async () => busyBench(await echo()),
         'timer-under-flood': flooded,
       },
@@ -39,6 +41,11 @@ export interface Request {
   readonly type: 'request';
   readonly id: number;
   readonly n: number;
+}
+export interface Fingerprint {
+  readonly type: 'fingerprint';
+  readonly id: number;
+  readonly value: RealValue;
 }
 export interface Reply {
   readonly id: number;
@@ -97,7 +104,13 @@ async function flooded(): Promise<Bench> {
   };
 }
 
-async function echo(): Promise<Echo> {
+function echo(): Promise<Echo> {
+  return requests((id, n: number) => ({ type: 'request', id, n }));
+}
+
+async function requests<Payload>(
+  request: (id: number, payload: Payload) => Request | Fingerprint,
+): Promise<Echo<Payload>> {
   const worker = await start();
   const pending = new Map<number, (n: number) => void>();
   let last = 0;
@@ -107,11 +120,11 @@ async function echo(): Promise<Echo> {
     resolve?.(n);
   });
   return {
-    ask: (n) =>
+    ask: (payload) =>
       new Promise((resolve) => {
         const id = ++last;
         pending.set(id, resolve);
-        worker.postMessage({ type: 'request', id, n } satisfies Request);
+        worker.postMessage(request(id, payload));
       }),
     close: () => stop([worker]),
   };

@@ -1,13 +1,16 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import { parentPort } from 'node:worker_threads';
 import type { Message } from '../messages.ts';
+import { fingerprint } from '../workloads/real-values.ts';
 import { timeWaits } from '../workloads/waits.ts';
-import type { Reply, Request, Sleep, Take } from './messageport.ts';
+import type { Fingerprint, Reply, Request, Sleep, Take } from './messageport.ts';
 
 let count = 0;
-parentPort?.on('message', (message: Message | Take | Request | Sleep) => {
+parentPort?.on('message', (message: Message | Take | Request | Fingerprint | Sleep) => {
   if (message.type === 'request') {
     parentPort?.postMessage({ id: message.id, n: message.n } satisfies Reply);
+  } else if (message.type === 'fingerprint') {
+    parentPort?.postMessage({ id: message.id, n: fingerprint(message.value) } satisfies Reply);
   } else if (message.type === 'take') {
     parentPort?.postMessage({ id: 0, n: count } satisfies Reply);
     count = 0;

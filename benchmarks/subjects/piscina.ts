@@ -54,6 +54,7 @@ function taskPool(): TaskPool {
   return {
     slug: (title) => tasks.run(title, { name: 'slug' }),
     stepSequence: (steps) => tasks.run(steps, { name: 'stepSequence' }),
+    identity: (value) => tasks.run(value, { name: 'identity' }),
     close: () => tasks.destroy(),
   };
 }

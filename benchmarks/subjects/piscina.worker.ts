@@ -1,7 +1,7 @@
 import { threadId } from 'node:worker_threads';
 import type { Message } from '../messages.ts';
 
-export { slug, stepSequence } from '../workloads/task-functions.ts';
+export { identity, slug, stepSequence } from '../workloads/task-functions.ts';
 
 let count = 0;
 

@@ -1,9 +1,11 @@
 /** The actors that Troupe is measured with. Worker threads import this module by its URL. */
+
 import { defineActor, type Ref, type RefOf, share } from 'troupe';
 import { Tally } from '../harness/tally.ts';
 import { type Message, realistic, type Small, small } from '../messages.ts';
 import type { BigMessage, BigPlayer } from '../workloads/big.ts';
 import { SLICE } from '../workloads/burst.ts';
+import { fingerprint, type RealValue } from '../workloads/real-values.ts';
 import { timeWaits } from '../workloads/waits.ts';
 
 /** Counts handled messages for the single-threaded workloads. */
@@ -195,6 +197,7 @@ export const Echo = defineActor(import.meta, 'Echo', {
   on: {
     number: (_state, n: number) => n,
     object: (_state, message: Small) => message,
+    fingerprint: (_state, value: RealValue) => fingerprint(value),
     numberAsync: async (_state, n: number) => n,
   },
 });

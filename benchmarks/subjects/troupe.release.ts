@@ -28,8 +28,16 @@ export const subjects: readonly Subject[] = [
     unavailable: () => (hasCommit(COMMIT) ? undefined : `the commit ${COMMIT} is missing. Run git fetch --unshallow.`),
     preload: () => runtimeOf(releaseRoot()),
     suites: {
-      threads: only(threads, 'counting-small', 'counting-with-ref', 'counting-realistic', 'ask-16'),
-      tasks: only(tasks, 'small-256'),
+      threads: only(
+        threads,
+        'counting-small',
+        'counting-with-ref',
+        'counting-realistic',
+        'ask-16',
+        'real-json',
+        'real-text',
+      ),
+      tasks: only(tasks, 'small-256', 'real-json', 'real-text'),
       savina: only(savina, 'bank'),
       raft: { ...only(raft, 'put-memory-256'), 'first-put': () => firstPut(releaseRoot()) },
       pbft: only(pbft, 'mac-1', 'mac-256'),

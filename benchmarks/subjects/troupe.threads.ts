@@ -3,7 +3,14 @@ import { type CausalityOptions, createSystem, type System } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
 import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';
-import { askWorkloads, asleepBench, type Echo as EchoAsk, latencyFigures } from '../workloads/round-trips.ts';
+import type { RealValue } from '../workloads/real-values.ts';
+import {
+  askWorkloads,
+  asleepBench,
+  type Echo as EchoAsk,
+  latencyFigures,
+  realValueWorkloads,
+} from '../workloads/round-trips.ts';
 import { waitsOutcome } from '../workloads/waits.ts';
 import type { Prepare } from './subject.ts';
 import {
@@ -35,6 +42,7 @@ export const threads: Readonly<Record<string, Prepare>> = {
   'ping-pong-asleep': async () => asleepBench(await echo()),
   'timer-under-flood': flooded,
   ...askWorkloads(echo),
+  ...realValueWorkloads(fingerprinter),
   'ask-1-busy': async () => busyBench(await echo()),
 };
 
@@ -129,6 +137,12 @@ async function echo(): Promise<EchoAsk> {
   const system = await createSystem({ nodes: 1 });
   const there = await system.spawn(Echo, undefined, THERE);
   return { ask: (n) => there.ask.number(n), close: () => close(system) };
+}
+
+async function fingerprinter(): Promise<EchoAsk<RealValue>> {
+  const system = await createSystem({ nodes: 1 });
+  const there = await system.spawn(Echo, undefined, THERE);
+  return { ask: (value) => there.ask.fingerprint(value), close: () => close(system) };
 }
 
 async function close(system: System): Promise<void> {

@@ -4,11 +4,12 @@
  */
 import { type Bench, type Outcome, timed } from '../harness/outcome.ts';
 import { quantile } from '../harness/statistics.ts';
+import { fingerprint, REAL_VALUES, type RealValue } from './real-values.ts';
 import { ASLEEP_PAUSE_MILLISECONDS } from './threads.ts';
 
-export interface Echo {
-  /** Sends `n` to the echo receiver and resolves with its reply. */
-  ask(n: number): PromiseLike<number>;
+export interface Echo<Payload = number> {
+  /** Sends the payload to the receiver and resolves with its reply. */
+  ask(payload: Payload): PromiseLike<number>;
   close?(): Promise<void> | void;
 }
 
@@ -34,15 +35,29 @@ export function askWorkloads(echo: (inFlight: number) => Echo | Promise<Echo>) {
   };
 }
 
-/** A reply counts only if it contains the number that was sent. */
-export function askBench(echo: Echo, inFlight: number): Bench {
+/** @param open Creates a receiver that replies with the `fingerprint` of each value. */
+export function realValueWorkloads(open: () => Promise<Echo<RealValue>>): Record<string, () => Promise<Bench>> {
+  const prepare = async (values: readonly RealValue[]): Promise<Bench> => {
+    const receiver = await open();
+    const expected = values.map(fingerprint);
+    const echo: Echo = {
+      ask: (n) => receiver.ask(values[n % values.length] as RealValue),
+      close: () => receiver.close?.(),
+    };
+    return askBench(echo, 16, (n) => expected[n % values.length] as number);
+  };
+  return Object.fromEntries(Object.entries(REAL_VALUES).map(([name, read]) => [name, () => prepare(read())]));
+}
+
+/** A reply counts only if it is the expected number, which by default is the one that was sent. */
+export function askBench(echo: Echo, inFlight: number, expected = (n: number): number => n): Bench {
   return closing(echo, async (count) => {
     let asked = 0;
     let right = 0;
     const one = async () => {
       while (asked < count) {
         const n = asked++;
-        if ((await echo.ask(n)) === n) right++;
+        if ((await echo.ask(n)) === expected(n)) right++;
       }
     };
     return await timed(

@@ -5,6 +5,8 @@ export const SEQUENCE_STEPS = 6_000_000;
 
 export const slug = (title: string): string => title.toLowerCase().replaceAll(' ', '-');
 
+export const identity = <Value>(value: Value): Value => value;
+
 export function stepSequence(steps: number): number {
   let value = 1;
   for (let step = 0; step < steps; step++) value = Math.imul(value ^ (value >>> 13), 1_000_003);

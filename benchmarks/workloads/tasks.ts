@@ -1,4 +1,5 @@
 import { type Bench, timed } from '../harness/outcome.ts';
+import { fingerprint, REAL_VALUES, type RealValue } from './real-values.ts';
 import { SEQUENCE_STEPS, slug, stepSequence } from './task-functions.ts';
 import { rate, type Workload } from './workload.ts';
 
@@ -19,17 +20,38 @@ export const TASKS: readonly Workload[] = [
     results: [rate('cpu-10ms', 'tasks/s')],
     count: 200,
   },
+  realTasks('real-json', 'the parsed package.json files'),
+  realTasks('real-text', 'the READMEs'),
 ];
+
+function realTasks(name: string, values: string): Workload {
+  return {
+    name,
+    about: `Tasks that receive and return ${values} of the checkout's dependencies, with 16 in flight.`,
+    results: [rate(name, 'tasks/s')],
+    count: 50_000,
+    warmsAfter: 20_000,
+  };
+}
 
 /** A subject's pool, which runs the functions of `task-functions.ts`. */
 export interface TaskPool {
   slug(title: string): Promise<string>;
   stepSequence(steps: number): Promise<number>;
+  identity(value: RealValue): Promise<RealValue>;
   close(): Promise<void>;
 }
 
 export function taskWorkloads(open: () => TaskPool | Promise<TaskPool>): Record<string, () => Promise<Bench>> {
+  const real = async (values: readonly RealValue[]): Promise<Bench> => {
+    const pool = await open();
+    return bench(pool, 16, async (n) => {
+      const value = values[n % values.length] as RealValue;
+      return fingerprint(await pool.identity(value)) === fingerprint(value);
+    });
+  };
   return {
+    ...Object.fromEntries(Object.entries(REAL_VALUES).map(([name, read]) => [name, () => real(read())])),
     async 'small-256'() {
       const pool = await open();
       return bench(pool, 256, async (n) => (await pool.slug(`Title ${n}`)) === slug(`Title ${n}`));

@@ -14,6 +14,16 @@ function asks(inFlight: number): Workload {
   };
 }
 
+function realAsks(name: string, values: string): Workload {
+  return {
+    name,
+    about: `Requests that carry ${values} of the checkout's dependencies to another thread, with 16 in flight.`,
+    results: [rate(name, 'asks/s')],
+    count: 200_000,
+    warmsAfter: 50_000,
+  };
+}
+
 /** Two threads. */
 export const THREADS: readonly Workload[] = [
   {
@@ -86,4 +96,6 @@ export const THREADS: readonly Workload[] = [
   },
   asks(16),
   asks(256),
+  realAsks('real-json', 'the parsed package.json files'),
+  realAsks('real-text', 'the READMEs'),
 ];
