@@ -1,3 +1,4 @@
+import { getEventListeners } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
 import { share } from 'troupe';
 import { describe, expect, it } from 'vitest';
@@ -123,6 +124,18 @@ onEveryHost('tell and ask', {}, (stage) => {
         await expect(worker.ask.sum(undefined, options as never)).rejects.toMatchObject({
           code: 'TROUPE_OPTION_INVALID',
         });
+    });
+
+    it('can share its signal with many others, which leave no listener on it', async () => {
+      const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
+      const ending = new AbortController();
+      const { signal } = ending;
+      await Promise.all(Array.from({ length: 20 }, () => worker.ask.sum(undefined, { signal })));
+      expect(getEventListeners(signal, 'abort')).toEqual([]);
+      const naps = Promise.allSettled(Array.from({ length: 20 }, () => worker.ask.nap(60_000, { signal })));
+      ending.abort();
+      for (const outcome of await naps) expect(outcome).toMatchObject({ reason: { kind: 'cancelled' } });
+      expect(getEventListeners(signal, 'abort')).toEqual([]);
     });
   });
 

@@ -4,6 +4,7 @@
  * or has a failing disk also sends no notifications.
  */
 import type { Subscription } from '@troupe/actors';
+import { onAbort } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import type { FollowOptions, MemberAnswer } from '@troupe/replication';
 import { checkRequestOptions, isUnsendable, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
@@ -124,12 +125,12 @@ class Updates {
     await new Promise<void>((resolve) => {
       const end = (): void => {
         cancelTimer();
-        signal?.removeEventListener('abort', end);
+        stopListening?.();
         this.wake = undefined;
         resolve();
       };
       const cancelTimer = scheduler.after(IDLE_MILLISECONDS, end);
-      signal?.addEventListener('abort', end, { once: true });
+      const stopListening = signal && onAbort(signal, end);
       this.wake = end;
     });
     return this.isThere;
