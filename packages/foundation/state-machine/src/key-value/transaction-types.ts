@@ -63,8 +63,13 @@ export type MultiKeyResult =
   | { readonly kind: 'range-deleted'; readonly count: number; readonly next: string | null }
   | { readonly kind: 'refused'; readonly reason: KeyValueRefusal | 'transaction-too-large'; readonly detail: string };
 
-/** @internal With `isBatched`, the answer never ends among the changes of one `MultiKeyCommand`. */
-export type ChangesQuery = Extract<KeyValueQuery, { kind: 'changes' }> & { readonly isBatched?: true };
+/** @internal */
+export type ChangesQuery = Extract<KeyValueQuery, { kind: 'changes' }> & {
+  /** The answer never ends among the changes of one `MultiKeyCommand`. */
+  readonly isBatched?: true;
+  /** Each put has the value null, and only the bytes of the keys limit the answer. */
+  readonly omitsValues?: true;
+};
 
 /**
  * @internal `joined` has the revisions of the changes that belong to the same command as the change before them. It is
