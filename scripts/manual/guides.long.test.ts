@@ -37,6 +37,10 @@ it('the pool limits one call, and reports its statistics', () => {
   ]);
 });
 
+it('the election has each candidate lead once', () => {
+  expect(programsOf('docs/guides/leader-election.md')(['main.ts']).sort()).toEqual(['ann leads', 'bob leads']);
+});
+
 it('the workflow runs each step once, and prints its result', () => {
   const lines = programsOf('docs/guides/workflows.md')(['main.ts']);
   // The steps print on a worker thread, so the order of the lines varies.
