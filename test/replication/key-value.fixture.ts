@@ -26,13 +26,19 @@ const join = (process: string) =>
 
 const STORES = {
   raft: async (name: string, isShort: boolean) =>
-    new raft.KeyValueStore(await raft.start(await join(name), { machine: isShort ? ShortOnRaft : OnRaft, processes, storage })),
+    new raft.KeyValueStore(
+      await raft.start(await join(name), { machine: isShort ? ShortOnRaft : OnRaft, processes, storage }),
+    ),
   paxos: async (name: string, isShort: boolean) =>
-    new paxos.KeyValueStore(await paxos.start(await join(name), { machine: isShort ? ShortOnPaxos : OnPaxos, processes, storage })),
+    new paxos.KeyValueStore(
+      await paxos.start(await join(name), { machine: isShort ? ShortOnPaxos : OnPaxos, processes, storage }),
+    ),
   async pbft(name: string, isShort: boolean) {
     const key = keys.privateKeys[processes.indexOf(name)] as pbft.NamedKeys;
     const system = await createSystem();
-    return new pbft.KeyValueStore(await pbft.start(system, { machine: isShort ? ShortOnPbft : OnPbft, roster, key, storage }));
+    return new pbft.KeyValueStore(
+      await pbft.start(system, { machine: isShort ? ShortOnPbft : OnPbft, roster, key, storage }),
+    );
   },
 };
 

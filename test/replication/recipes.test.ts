@@ -45,7 +45,11 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('on %s', (engine) => {
           // This leader ignores its signal, so only the fence can stop it.
           async function lead({ fence }: Term): Promise<void> {
             terms.push({ name, revision: fence.revision });
-            for (const success = [{ kind: 'put', key: 'work', value: name }] as const; !stop.signal.aborted; await sleep(500)) {
+            for (
+              const success = [{ kind: 'put', key: 'work', value: name }] as const;
+              !stop.signal.aborted;
+              await sleep(500)
+            ) {
               const { succeeded, revision } = await store.transaction({ conditions: [fence], success }, PATIENT);
               if (!succeeded) return void fenced.push(name);
               writes.push({ revision, term: fence.revision });
@@ -81,7 +85,8 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('on %s', (engine) => {
       await until(world, isSettledAfter(count));
       expect(leader()).not.toBe(resigned);
 
-      for (const { revision, term } of writes) expect(terms.findLast((each) => each.revision < revision)?.revision).toBe(term);
+      for (const { revision, term } of writes)
+        expect(terms.findLast((each) => each.revision < revision)?.revision).toBe(term);
       expect(failures).toEqual([]);
     });
   });
@@ -112,7 +117,10 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('on %s', (engine) => {
             return store.entries(...args);
           },
         });
-        mirror(counted, 'users/', copy, ending.signal).then(() => (outcome = 'stopped'), (error: Error) => (outcome = error.message));
+        mirror(counted, 'users/', copy, ending.signal).then(
+          () => (outcome = 'stopped'),
+          (error: Error) => (outcome = error.message),
+        );
       });
       await until(world, isEqual);
       await write(5);

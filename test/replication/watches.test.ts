@@ -92,7 +92,12 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', (engine) 
     'each see their changes once and in order, or fail as compacted (seed %i)',
     (seed, chosen) =>
       simulateProcesses(
-        { seed, processes: replicas(processes, mainOf(engine, { hasShortHistory: true })), nodeApis: 'simulate', safetyTicks: 600_000 },
+        {
+          seed,
+          processes: replicas(processes, mainOf(engine, { hasShortHistory: true })),
+          nodeApis: 'simulate',
+          safetyTicks: 600_000,
+        },
         async (world) => {
           await allUp(world);
           await world.call('d', (store) => store.get('', PATIENT));
