@@ -8,8 +8,12 @@ import { ROOT } from '../workspace.ts';
 
 export const TROUPE = join(ROOT, 'packages/troupe/src/bin.ts');
 
-/** Writes a page's snippets to a temporary folder, inside the workspace so that they can import its packages. */
-export function folderOf(page: string): string {
+/**
+ * Writes a page's snippets to a temporary folder, inside the workspace so that they can import its packages.
+ *
+ * @returns a function that runs Node.js there, checks its exit code and returns the lines that it printed
+ */
+export function programsOf(page: string): (args: readonly string[], exitCode?: number) => string[] {
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   const folder = mkdtempSync(join(ROOT, 'dist', 'guide-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -17,12 +21,6 @@ export function folderOf(page: string): string {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
     writeFileSync(join(folder, name), text);
   }
-  return folder;
-}
-
-/** Returns a function that runs Node.js among a page's snippets, checks its exit code and returns the lines that it printed. */
-export function programsOf(page: string): (args: readonly string[], exitCode?: number) => string[] {
-  const folder = folderOf(page);
   return (args, exitCode = 0) => {
     const options = { cwd: folder, encoding: 'utf8', timeout: 100_000 } as const;
     const { status, stdout, stderr } = spawnSync(process.execPath, args, options);

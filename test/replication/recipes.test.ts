@@ -1,12 +1,12 @@
 /** The manual's own code for electing a leader and for mirroring a range, under kills and pauses. */
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { ticks } from 'troupe/protocol';
 import type { KeyValueCondition, KeyValueStore } from 'troupe/raft';
 import type { ProcessWorld } from 'troupe/sim';
-import { describe, expect, it } from 'vitest';
-import { folderOf } from '../../scripts/manual/guides.fixture.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Engine, HISTORY, mainOf, processes } from './key-value.fixture.ts';
 
@@ -14,7 +14,17 @@ type World = ProcessWorld<Record<string, KeyValueStore>>;
 type Term = { readonly fence: KeyValueCondition & { readonly revision: number }; readonly signal: AbortSignal };
 
 const PATIENT = { timeout: 120_000 };
-const load = (page: string, file: string) => import(pathToFileURL(join(folderOf(`docs/guides/${page}`), file)).href);
+const ROOT = join(import.meta.dirname, '../..');
+
+/** Imports a guide's block of code from a folder in the workspace, where it finds the packages. */
+function load(guide: string, file: string) {
+  const [, rest = ''] = readFileSync(join(ROOT, 'docs/guides', guide), 'utf8').split(`// ${file}`);
+  mkdirSync(join(ROOT, 'dist'), { recursive: true });
+  const folder = mkdtempSync(join(ROOT, 'dist', 'recipe-'));
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
+  writeFileSync(join(folder, file), rest.slice(0, rest.indexOf('```')));
+  return import(pathToFileURL(join(folder, file)).href);
+}
 
 function run(engine: Engine, scenario: (world: World) => Promise<void>): Promise<unknown> {
   const mains = replicas(processes, mainOf(engine, { hasShortHistory: true }));

@@ -90,8 +90,8 @@ async function exercise(store: KeyValueStore, { watchers, steps }: Plan): Promis
 describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', (engine) => {
   it.each(fc.sample(plan, { seed: 1, numRuns: repetitions(4) }).map((each, seed) => [seed, each] as const))(
     'each see their changes once and in order, or fail as compacted (seed %i)',
-    (seed, chosen) =>
-      simulateProcesses(
+    async (seed, chosen) =>
+      void (await simulateProcesses(
         {
           seed,
           processes: replicas(processes, mainOf(engine, { hasShortHistory: true })),
@@ -111,7 +111,7 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', (engine) 
           }
           expect((await outcome)['complete']).toBeGreaterThan(3);
         },
-      ),
+      )),
   );
 
   it('end with their signals, reject a wrong key, and reject when the handle closes', async () => {
