@@ -43,6 +43,14 @@ export type Occurrence<S extends CoreShape> =
   | { readonly kind: 'crash'; readonly node: NodeId }
   | { readonly kind: 'restart'; readonly node: NodeId };
 
+/** @internal A request to a node, with its first reply. */
+export interface ClientCall<S extends CoreShape> {
+  readonly node: NodeId;
+  readonly at: number;
+  readonly request: S['Request'];
+  replied?: { readonly at: number; readonly reply: S['Reply'] };
+}
+
 /**
  * Maintains a history variable: the facts about the past that properties need. The value must be plain data. Keep it
  * small, because the explorer clones and fingerprints it as part of every state.
