@@ -12,7 +12,7 @@ const COMPARISON = 'the group behaves like a plain object that switches at the s
 const FINDINGS: Record<string, readonly [engine: string, message: string]> = {
   'no-gate': ['raft', 'before its version'],
   'unversioned-snapshot': ['broadcast', 'the plain object has'],
-  'replay-with-new-code': ['paxos', 'upgrade was not called'],
+  'replay-with-new-code': ['paxos', 'the plain object has'],
   'repeated-switch': ['broadcast', 'the plain object has'],
   'skipped-switch': ['raft', 'the plain object has'],
   'early-deletion': ['raft', 'has all versions that it can need'],
