@@ -8,11 +8,11 @@ import * as raft from 'troupe/raft';
 import { RandomChooser } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
 import { afterAll, describe, expect, it } from 'vitest';
-import { sendable } from '../../packages/runtime/codec/src/testing/arbitrary-value.fixture.ts';
-import { difference } from '../../packages/runtime/codec/src/testing/difference.fixture.ts';
 import { keys } from '../compose/fixtures/accounts.ts';
 import { testDirectory } from '../directories.ts';
 import { repetitions } from '../repetitions.ts';
+import { sendable } from './arbitrary-value.fixture.ts';
+import { difference } from './difference.fixture.ts';
 import * as fixtures from './fixtures/paths.ts';
 
 const { Box, Keeper, graph } = fixtures;

@@ -1,10 +1,10 @@
+import { difference } from '@troupe/test/difference';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { keepTextOutOfCode } from './code-generation.ts';
 import { Copier } from './copy/copier.ts';
 import { Decoder } from './decode/decoder.ts';
 import { Encoder } from './encode/encoder.ts';
 import { WALKS_BEFORE_CODE } from './encode/tree-code.ts';
-import { difference } from './testing/difference.fixture.ts';
 import { nodeInspector } from './testing/node-inspector.fixture.ts';
 
 const sources: string[] = [];

@@ -1,9 +1,9 @@
 import { getPriority } from 'node:os';
 import * as util from 'node:util';
+import { difference } from '@troupe/test/difference';
 import { describe, expect, test, vi } from 'vitest';
 import { Decoder } from '../decode/decoder.ts';
 import { Encoder } from '../encode/encoder.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import { valueInspector } from '../values/inspector.ts';
 import { move, share } from '../values/marks.ts';

@@ -1,11 +1,11 @@
 import { isTroupeError } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
+import { sendable } from '@troupe/test/arbitrary-value';
+import { difference } from '@troupe/test/difference';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Ext, Token } from '../bytes/wire.ts';
 import { Encoder } from '../encode/encoder.ts';
-import { sendable } from '../testing/arbitrary-value.fixture.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import { DEPTH_MAX } from '../values/rules.ts';
 import { Decoder } from './decoder.ts';

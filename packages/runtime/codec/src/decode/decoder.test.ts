@@ -1,9 +1,9 @@
 import { Random } from '@troupe/protocol/testing';
+import { sendable } from '@troupe/test/arbitrary-value';
+import { difference } from '@troupe/test/difference';
 import fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Encoder } from '../encode/encoder.ts';
-import { sendable } from '../testing/arbitrary-value.fixture.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import { Decoder } from './decoder.ts';
 

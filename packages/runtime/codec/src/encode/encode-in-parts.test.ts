@@ -1,10 +1,10 @@
 import { hash } from 'node:crypto';
+import { dubious, sendable } from '@troupe/test/arbitrary-value';
+import { difference } from '@troupe/test/difference';
 import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decoder } from '../decode/decoder.ts';
-import { dubious, sendable } from '../testing/arbitrary-value.fixture.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import { Encoder } from './encoder.ts';
 

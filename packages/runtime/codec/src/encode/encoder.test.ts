@@ -1,9 +1,9 @@
 import { isTroupeError } from '@troupe/protocol';
+import { difference } from '@troupe/test/difference';
 import { Unpackr } from 'msgpackr';
 import { describe, expect, test } from 'vitest';
 import { SHAPES_MAX } from '../bytes/wire.ts';
 import { Decoder } from '../decode/decoder.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import { move, share } from '../values/marks.ts';
 import { DEPTH_MAX } from '../values/rules.ts';

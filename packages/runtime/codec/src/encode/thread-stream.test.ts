@@ -1,11 +1,11 @@
 /** Compares a stream between threads with the portable encoding, which has none of its tables and forms. */
 
+import { dubious, sendable } from '@troupe/test/arbitrary-value';
+import { difference } from '@troupe/test/difference';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KEYS_MAX } from '../bytes/wire.ts';
 import { Decoder } from '../decode/decoder.ts';
-import { dubious, sendable } from '../testing/arbitrary-value.fixture.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import type { ReferenceHook } from '../values/inspector.ts';
 import { Encoder } from './encoder.ts';

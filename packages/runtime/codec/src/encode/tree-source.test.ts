@@ -1,11 +1,11 @@
 /** Compares the fast paths for references, built-ins and unions with an encoder that has no hidden classes. */
 import * as util from 'node:util';
+import { dubious } from '@troupe/test/arbitrary-value';
 import { repetitions } from '@troupe/test/repetitions';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
-import { dubious } from '../testing/arbitrary-value.fixture.ts';
 import { nodeInspector } from '../testing/node-inspector.fixture.ts';
 import { type ReferenceHook, valueInspector } from '../values/inspector.ts';
 import { Encoder } from './encoder.ts';

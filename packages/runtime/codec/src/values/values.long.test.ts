@@ -1,10 +1,10 @@
+import { dubious, sendable } from '@troupe/test/arbitrary-value';
+import { difference } from '@troupe/test/difference';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
 import { Encoder } from '../encode/encoder.ts';
-import { dubious, sendable } from '../testing/arbitrary-value.fixture.ts';
-import { difference } from '../testing/difference.fixture.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 
 const RUNS = process.env['TROUPE_LONG'] === 'short' ? 600 : 3000;
