@@ -24,7 +24,7 @@ test('pnpm installs the one tarball', { tags: 'full' }, async () => {
   expect(await project.run('node', 'src/main.ts')).toBe(OUTPUT);
   // LMDB loads without its install script.
   const store =
-    "import { bootstrap } from 'troupe/raft'; await bootstrap({ cluster: 'A', nodes: ['n1'], directory: 'data' });";
+    "import { bootstrap } from 'troupe/raft'; await bootstrap({ name: 'A', nodes: ['n1'], directory: 'data' });";
   await project.run('node', '--input-type=module', '--eval', store);
   expect(readdirSync(join(project.folder, 'data'))).not.toEqual([]);
 });

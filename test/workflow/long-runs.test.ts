@@ -49,7 +49,7 @@ describe('continue-as-new', () => {
     expect(await kit.result(3 * HOUR)).toBe('kept');
   });
 
-  it('ignores a child of the previous generation, with the ids of 0.3 (uniqueChildIds)', async () => {
+  it('ignores a child of the previous generation, with the ids of 0.3', async () => {
     const Child = define((flow) => flow.sleep(HOUR).then(() => flow.id), 'Child');
     const W = define(async (flow, isFirst) => {
       const child = flow.child('c', Child, 0);

@@ -111,7 +111,7 @@ describe('a cluster', () => {
       opened.push(path);
       return disk.open(path, options);
     };
-    const options = { cluster: 'c', nodes: ['a', 'b'], directory: 'x', openVolume, ...wrong } as never;
+    const options = { name: 'c', nodes: ['a', 'b'], directory: 'x', openVolume, ...wrong } as never;
     await expect(bootstrap(options)).rejects.toMatchObject(invalid);
     expect(opened).toEqual([]);
   });
