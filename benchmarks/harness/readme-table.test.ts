@@ -17,6 +17,7 @@ test('shows the rate and the ratio of each row, from the measurements of --headl
   expect(table).toMatch(
     /\| Small one-way messages.*\n\| Asks between threads with real JSON.* \*\*0.5×\*\* MessagePort/,
   );
+  expect(table).toContain('| Time to the first reply | 90.0 ms | **2×** piscina |');
   expect(table).toContain('| Actors on one thread | 45.0 to 90.0 | **0.25× to 0.5×** Erlang |');
   expect(table.match(/^\| Raft.* hashicorp\/raft, .* with added batching \|$/gm)).toHaveLength(3);
   expect(table).toContain('**90%** of the rate without');

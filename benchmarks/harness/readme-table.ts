@@ -4,7 +4,7 @@ import { footnotes, marked, ratioOf, SOCKETS_MARK } from './ratios.ts';
 import { compact } from './report.ts';
 import type { Result } from './result.ts';
 
-/** Each workload measures a rate. A row with several workloads or subjects shows their range. */
+/** Each workload measures a rate or a time. A row with several workloads or subjects shows their range. */
 interface Row {
   readonly title: string;
   readonly suite: SuiteName;
@@ -32,15 +32,21 @@ const ROWS: readonly Row[] = [
     workloads: REAL_VALUES,
     peers: ['messageport'],
   },
+  {
+    title: 'Messages before warm-up',
+    suite: 'threads',
+    workloads: ['counting-realistic-cold'],
+    peers: ['messageport'],
+  },
+  { title: 'Time to the first reply', suite: 'spawn', workloads: ['first-reply'], peers: ['piscina'] },
   { title: 'Actors on one thread', suite: 'local', peers: ['erlang'], subjects: ['troupe', 'troupe:async'] },
   { title: 'Bank transfers between actors', suite: 'savina', workloads: ['bank'], peers: ['erlang'] },
   { title: 'Small tasks', suite: 'tasks', workloads: ['small-256'], peers: ['piscina'] },
   { title: 'Tasks with real JSON and text', suite: 'tasks', workloads: REAL_VALUES, peers: ['piscina'] },
-  { title: 'Tasks of 10 ms', suite: 'tasks', workloads: ['cpu-10ms'], peers: ['piscina'] },
   { title: 'Raft, 256 concurrent puts to disk', suite: 'raft', workloads: ['put-durable-256'], peers: HASHICORP },
   { title: 'Raft, 256 puts in memory', suite: 'raft', workloads: ['put-memory-256'], peers: HASHICORP },
-  { title: 'Raft, one put at a time in memory', suite: 'raft', workloads: ['put-memory-1'], peers: HASHICORP },
-  { title: 'PBFT, 256 counter commands in memory', suite: 'pbft', workloads: ['mac-256'], peers: ['raft'] },
+  { title: 'Raft, sequential puts in memory', suite: 'raft', workloads: ['put-memory-1'], peers: HASHICORP },
+  { title: 'PBFT, 256 commands in memory', suite: 'pbft', workloads: ['mac-256'], peers: ['raft'] },
   { title: 'DHT, 64 concurrent writes to disk', suite: 'dht', workloads: ['put-durable-64'], peers: ['redis'] },
   { title: 'DHT, one read from shared memory', suite: 'dht', workloads: ['get-1'], peers: ['redis'] },
   {
@@ -52,14 +58,13 @@ const ROWS: readonly Row[] = [
   },
 ];
 
-const REMARKS =
-  "PBFT's row compares both protocols on a counter, whose commands are cheaper than the puts of Raft's rows. On disk, the DHT writes three copies, and Redis one.";
+const REMARKS = "PBFT's row compares both protocols on a counter. The DHT writes three copies, and Redis one.";
 
 const PEERS: Readonly<Record<string, string>> = {
   messageport: 'MessagePort',
   erlang: 'Erlang',
   hashicorp: 'hashicorp/raft',
-  'hashicorp:packed': 'the same with added batching',
+  'hashicorp:packed': 'with added batching',
   raft: "Troupe's Raft",
   redis: `Redis ${SOCKETS_MARK}`,
 };
@@ -83,19 +88,22 @@ export function readmeTable(results: readonly Result[]): string {
       results.filter((it) => it.suite === suite && subjects.includes(it.subject) && isCompared(it));
     if (ours.length === 0) throw new Error(`The runs lack the suite ${suite}.`);
     const speeds = peers.map((peer) => {
-      const ratios = ours.map((each) => ratioOf(each, find(suite, each.workload, peer), title));
+      const ratios = ours.map((each) => {
+        const theirs = find(suite, each.workload, peer);
+        return each.unit === 'ms' ? ratioOf(theirs, each, title) : ratioOf(each, theirs, title);
+      });
       return `**${rangeOf(ratios, ({ value }) => value, marked)}** ${PEERS[peer] ?? peer}`;
     });
     const rates = rangeOf(
       ours,
       ({ median }) => median,
-      ({ median }) => compact(median),
+      ({ median, unit }) => (unit === 'ms' ? `${compact(median)} ms` : compact(median)),
     );
     return `| ${title} | ${rates} | ${speeds.join(', ')} |`;
   });
   const share = Math.round(find('snapshot', 'under-load-share').median);
   const table = [
-    '| Workload | Per second | Speed |',
+    '| Workload | Per second, or time | Speed |',
     '| --- | ---: | --- |',
     ...rows,
     `| Messages, with a snapshot every second | ${compact(find('snapshot', 'under-load').median)} | **${share}%** of the rate without |`,
