@@ -145,6 +145,8 @@ describe.each(['step', 'job'])('the attempts of a %s that call one entity differ
     ['note1 book | note2 book', [undefined, 1, 2, '']],
     ['live failed | live failed | live', [undefined, 0, 0, 'live']],
     ['running failed | running book done', [undefined, 1, 0, 'done']],
+    ['live failed | live book | live book', [undefined, 1, 0, 'live']],
+    ['live failed | live book failed', [AMBIGUOUS, 1, 0, 'live']],
     ['book note | book', [AMBIGUOUS, 1, 1, '']],
     ['book live failed | book live', [AMBIGUOUS, 1, 0, 'failed']],
     ['first done | second done', [AMBIGUOUS, 0, 0, 'second']],

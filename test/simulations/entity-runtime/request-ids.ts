@@ -31,7 +31,7 @@ interface Remembered extends Call {
   readonly before: { readonly ids: number; readonly bytes: number };
   /** Set if that release has stored it: 0.2 without a digest, and 0.1 also without a kind. */
   readonly release?: '0.1' | '0.2';
-  erased?: 'by this call' | 'later';
+  erased?: true;
 }
 
 const RETENTION = 600_000;
@@ -262,8 +262,7 @@ export class RequestIds implements Workload {
     const earlier = this.#remembered.get(key);
     if (earlier !== undefined) {
       if (earlier.release !== undefined || earlier.contents.value === contents.value) return earlier;
-      if (!earlier.erased) return 'TROUPE_ENTITY_REQUEST_ID_CONFLICT';
-      if (earlier.erased === 'by this call' && this.#count === 0) return earlier;
+      return 'TROUPE_ENTITY_REQUEST_ID_CONFLICT';
     }
     if (isEarly) return 'TROUPE_ENTITY_OUT_OF_ORDER';
     if (kind === 'fail') return REQUESTED;
@@ -274,7 +273,7 @@ export class RequestIds implements Workload {
     this.#total.bytes += 32 + (contents.bytes > REPLY_BYTES_MAX ? 0 : contents.bytes);
     if (kind !== 'erase') return reply;
     if (this.#remembered.get('add 0.1')?.release) this.#remembered.delete('add 0.1');
-    for (const [other, each] of this.#remembered) each.erased = other === key ? 'by this call' : 'later';
+    for (const each of this.#remembered.values()) each.erased = true;
     return reply;
   }
 

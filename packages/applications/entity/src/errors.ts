@@ -35,7 +35,7 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_TELL_INVALID:
     "A tell could not be tied to a running handler, and was not sent. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
   TROUPE_ENTITY_TELL_AMBIGUOUS:
-    'A step or a job repeated a tell that a failed attempt may have undone with a later call. The tell was applied once, and the run is parked or the job is a dead letter. Check the entity, and retry or requeue it. Make the same calls in every attempt, or use `ask` or `send`.',
+    'A step or a job repeated a tell that a failed attempt may have undone with a later call. The run is parked, or the job is a dead letter. Check the entity, and retry or requeue it. Make the same calls in every attempt, or use `ask` or `send`.',
   TROUPE_ENTITY_REQUEST_ID_CONFLICT:
     'The entity has already applied a call with this `requestId` and another payload. This call changed nothing. Give each call its own id, and repeat a call only with the same payload.',
   TROUPE_ENTITY_HAS_SET_ASIDE:
