@@ -200,7 +200,9 @@ export class RequestIds implements Workload {
     const { run, store } = harness;
     const call = this.#newCall('erase');
     await (run.oneIn(2, 'under load') ? this.#burst('ask', call) : this.#call('ask', call));
-    if (run.oneIn(2, 'write again')) await this.#call('send', { ...this.#newCall('add'), id: '0.1' });
+    // An erase frees only an id that release 0.1 has stored.
+    const freed = this.#remembered.has('add 0.1') ? {} : { id: '0.1' };
+    if (run.oneIn(2, 'write again')) await this.#call('send', { ...this.#newCall('add'), ...freed });
     await this.#call('ask', {
       ...call,
       contents: run.oneIn(2, 'other payload') ? { ...call.contents, value: 0 } : call.contents,
