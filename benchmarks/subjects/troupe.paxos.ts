@@ -4,6 +4,7 @@ import { start } from 'troupe/paxos';
 import { PAXOS_OUTSTANDING } from '../workloads/paxos.ts';
 import { tallyBench } from '../workloads/tally-machine.ts';
 import type { Prepare } from './subject.ts';
+import { memberChange } from './troupe.member-change.ts';
 import { PaxosTally } from './troupe.paxos.machines.ts';
 
 export const paxos: Readonly<Record<string, Prepare>> = {
@@ -13,4 +14,5 @@ export const paxos: Readonly<Record<string, Prepare>> = {
     const bench = tallyBench((command) => handle.propose(command), PAXOS_OUTSTANDING);
     return { ...bench, close: () => system[Symbol.asyncDispose]() };
   },
+  'member-change': () => memberChange('paxos'),
 };

@@ -6,6 +6,7 @@ import type { Bench } from '../harness/outcome.ts';
 import { commandBench, PARTIES_CLIENTS_LOAD, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
 import type { Prepare } from './subject.ts';
 import { largeTable } from './troupe.large-table.ts';
+import { memberChange } from './troupe.member-change.ts';
 import { QuickTally, Tally } from './troupe.pbft.machines.ts';
 import { parties } from './troupe.pbft.parties.ts';
 
@@ -14,6 +15,7 @@ export const pbft: Readonly<Record<string, Prepare>> = {
   'parties-256': () => parties('tls'),
   'parties-64-clients': () => parties('tls', PARTIES_CLIENTS_LOAD),
   'large-table': () => largeTable('pbft'),
+  'member-change': () => memberChange('pbft'),
   'view-change': viewChange,
 };
 

@@ -8,6 +8,7 @@ import { extract, hasCommit } from '@troupe/test/releases';
 import { runtimeOf } from './installed-runtime.ts';
 import type { Prepare, Subject } from './subject.ts';
 import { dht } from './troupe.dht.ts';
+import { paxos } from './troupe.paxos.ts';
 import { pbft } from './troupe.pbft.ts';
 import { firstPut } from './troupe.raft.first-put.ts';
 import { raft } from './troupe.raft.ts';
@@ -41,6 +42,7 @@ export const subjects: readonly Subject[] = [
       savina: only(savina, 'bank'),
       raft: { ...only(raft, 'put-memory-256'), 'first-put': () => firstPut(releaseRoot()) },
       pbft: only(pbft, 'mac-1', 'mac-256'),
+      paxos: only(paxos, 'commit-256'),
       dht: only(dht, 'put-64', 'put-durable-64'),
     },
   },

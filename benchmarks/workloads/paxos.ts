@@ -1,3 +1,4 @@
+import { MEMBER_CHANGE } from './member-change.ts';
 import { VALUE_BYTES } from './raft.ts';
 import { rate, type Workload } from './workload.ts';
 
@@ -12,4 +13,5 @@ export const PAXOS: readonly Workload[] = [
     count: 1_000_000,
     warmsAfter: PAXOS_OUTSTANDING * 10_000,
   },
+  MEMBER_CHANGE,
 ];

@@ -1,6 +1,7 @@
 import type { Bench } from '../harness/outcome.ts';
 import { timed } from '../harness/outcome.ts';
 import { LARGE_TABLE } from './large-table.ts';
+import { MEMBER_CHANGE } from './member-change.ts';
 import { latencyFigures } from './round-trips.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
@@ -74,6 +75,7 @@ export const PBFT: readonly Workload[] = [
     isSlow: true,
   },
   LARGE_TABLE,
+  MEMBER_CHANGE,
   {
     name: 'view-change',
     about: `The primary of 4 replicas stops. Reports the time until the next command completes, with a view-change timeout of ${VIEW_CHANGE_MILLISECONDS} ms, and the part of it from the first VIEW-CHANGE on.`,

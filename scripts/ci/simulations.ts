@@ -25,6 +25,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   'durable-total-order': 30,
   entity: 18,
   lock: 100,
+  members: 6,
   membership: 150,
   model: 1,
   'model:defined-service': 12,
@@ -60,8 +61,10 @@ const SEEDS: Readonly<Record<string, number>> = {
   'model:workflow-moves': 2,
   'model:workflow-timeline': 12,
   paxos: 200,
+  'paxos-members': 40,
   'paxos-single': 500,
   pbft: 80,
+  'pbft-members': 30,
   'pbft-parties': 4,
   queue: 20,
   raft: 40,
@@ -92,7 +95,7 @@ export const MEMORY: Readonly<Record<string, number>> = { 'model:workflow-crashe
 
 /** `seeds.ts` runs these: the variations, which `troupe sim --list` does not have, and those with expensive seeds. */
 export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name) =>
-  /:|^(deployment|durable|entity|model|pbft-parties|queue|rollout|workflow)$/.test(name),
+  /:|^(deployment|durable|entity|members|model|pbft-parties|queue|rollout|workflow)$/.test(name),
 );
 
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */

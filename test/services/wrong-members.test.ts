@@ -1,5 +1,4 @@
 /** What every replicated service does with a member that has the wrong files or the wrong machine, or is stuck. */
-import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
 import { allUp } from '../simulate.ts';
 import * as next from './fixtures/next-machines.ts';
@@ -15,7 +14,7 @@ import {
   use,
   type World,
 } from './fixtures/simulated.ts';
-import { type Any, NAME, SUBJECTS, type Subject } from './fixtures/subjects.ts';
+import { type Any, SUBJECTS, type Subject } from './fixtures/subjects.ts';
 
 const OUTDATED = 'TROUPE_GROUP_STORE_OUTDATED';
 const directory = '/data';
@@ -61,13 +60,13 @@ async function copyOfB(world: World, process: string): Promise<() => void> {
 /** Gives b a new store in the way that `advice` names. `process` runs b. */
 async function follow(advice: string, world: World, subject: Subject, placement: object, process: string) {
   const start = (name: string, storage: object) => world.upgrade(name, mainOf(subject, { ...placement, storage }));
+  if (process === 'b' && advice.includes('a quorum of the processes calls handle.replaceMember')) {
+    const calls = [...'acd'].map((name) => use(world, name, (handle) => handle.replaceMember('b')));
+    await world.sleep(2_000);
+    return await Promise.all([...calls, start(process, { directory })]);
+  }
   if (/storage\.join|join: true/.test(advice)) return await start(process, { directory, create: true, join: true });
   if (advice.includes('delete its folders')) return await removeB(world, process).then(() => world.restart(process));
-  if (advice.includes("bootstrap with that replica's name")) {
-    await removeB(world, process);
-    await world.call(process, () => pbft.bootstrap({ directory, name: NAME, nodes: ['b'] }));
-    return await start(process, { directory });
-  }
   expect(advice).toMatch(/handle\.backup.*storage\.restore/);
   await use(world, 'a', (handle) => handle.backup('/backup'));
   const backup = (await world.disk('a').readFile('/backup')) as Uint8Array;

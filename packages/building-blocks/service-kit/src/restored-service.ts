@@ -21,10 +21,11 @@ export const hasService = (restored: Restored, name: string): boolean =>
   restored.keys().some((key) => ['/', '.'].some((end) => `/${key}/`.includes(`/${name}${end}`)));
 
 /** Returns the options of a restored member of a group, if one is waiting to be taken over. */
-export const restoredOptions = (owner: ClientOwner, group: string): unknown =>
+export const restoredOptions = (owner: ClientOwner, group: string, self?: string): unknown =>
   restoredIn(owner)
     ?.values()
-    .find(({ member }) => member?.group === group)?.member?.options;
+    .find(({ member }) => member?.group === group && (self === undefined || Object(member.options).self === self))
+    ?.member?.options;
 
 /** Stops the restored members of a group that have its stores open. */
 export async function releaseStores(restored: Restored, group: string): Promise<void> {

@@ -8,6 +8,11 @@ import { memoryFull, watchMemoryAlarms } from '@troupe/service-kit/internal';
 import type { PendingCall } from '../client/pending-call.ts';
 import { askCheck, type CheckedMember } from './check-messages.ts';
 
+/** How many members of a group may lie. */
+export interface Faults {
+  readonly faults: number;
+}
+
 const BATCH = { calls: 1_024, bytes: 1 << 20 } as const;
 /** A member that hangs must not stop the group, so it admits one batch for each timeout. */
 const ASK = { timeout: 1_000 } as const;
@@ -15,17 +20,16 @@ const ASK = { timeout: 1_000 } as const;
 /** @internal The memory alarms of a group, as one handle sees them. */
 export class Admission {
   readonly #lifetime: Lifetime;
-  readonly #faults: number;
+  readonly #group: Faults;
   readonly #screened = new WeakSet<PendingCall>();
   /** The members that are out of memory, without those whose machine rejects nothing. */
   #alarms = new Map<string, CheckedMember>();
   #isScreening = false;
 
-  /** @param faults how many members may lie */
-  constructor(lifetime: Lifetime, protocol: string, faults: number) {
+  constructor(lifetime: Lifetime, protocol: string, faults: Faults) {
     const { host, name: group } = lifetime;
     this.#lifetime = lifetime;
-    this.#faults = faults;
+    this.#group = faults;
     lifetime.onClose(
       watchMemoryAlarms<CheckedMember>(host, { protocol, group }, (alarms) => {
         this.#alarms = alarms;
@@ -34,7 +38,7 @@ export class Admission {
   }
 
   get isActive(): boolean {
-    return this.#alarms.size > this.#faults;
+    return this.#alarms.size > this.#group.faults;
   }
 
   /** Returns how many of the first calls may be sent. It screens the next ones, and then calls `resume`. */
@@ -59,7 +63,7 @@ export class Admission {
     );
     return commands.map((_, at) => {
       const members = answers.flatMap(({ id, rejected }) => (rejected?.[at] === true ? [id] : []));
-      return members.length > this.#faults ? memoryFull(name, members) : undefined;
+      return members.length > this.#group.faults ? memoryFull(name, members) : undefined;
     });
   }
 

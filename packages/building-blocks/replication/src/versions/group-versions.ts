@@ -144,6 +144,12 @@ export class GroupVersions implements Upgradable {
     if (hasVersions) this.#foundLater();
   }
 
+  /** Checks this program before it adds a member. @throws (rejects) TROUPE_VERSION_MISSING */
+  async mustRunGroupVersion(): Promise<void> {
+    await this.#survey.quick();
+    if (this.#survey.running !== undefined) mustHaveVersion(this.#versions, this.#survey.running);
+  }
+
   #mustHaveCode(reports: Reports): void {
     const { local, running } = this.#survey;
     const stopped = stoppedIn(new Map([...reports].filter(([id]) => local.includes(id))), 0);

@@ -90,8 +90,14 @@ export class AdminClient {
     member: string,
     timeout: number,
   ): Promise<Map<string, MemberRole>> {
-    const { ref } = this.#serverFor('members', service, member);
-    return await ask(ref, { kind: 'members', service, method, member, timeout }, timeout + 2 * TIMEOUT_DEFAULT);
+    const server = this.#serverFor('members', service, member);
+    const asksAll = method !== 'listMembers' && server.needQuorumOfCalls?.includes(service) === true;
+    const request = { kind: 'members', service, method, member, timeout } as const;
+    const calls = (asksAll ? this.#serversFor('members', service) : [server]).map(({ ref }) =>
+      ask<Map<string, MemberRole>>(ref, request, timeout + 2 * TIMEOUT_DEFAULT),
+    );
+    // A process may be down, or begin its call after the others have finished the change.
+    return await Promise.any(calls).catch(({ errors }: AggregateError) => Promise.reject(errors[0]));
   }
 
   /** Compares the replicas of a service. @throws (rejects) TROUPE_ADMIN_NOT_ALLOWED, and the errors of `compareReplicas` */
@@ -99,11 +105,13 @@ export class AdminClient {
     return await ask(this.#serverFor('compare', service).ref, { kind: 'compare', service }, timeout);
   }
 
+  #serversFor(command: AdminCommand, service: string): Server[] {
+    return this.#servers.filter(({ commands, services }) => commands.includes(command) && services.includes(service));
+  }
+
   /** @param avoided a process that may be about to restart */
   #serverFor(command: AdminCommand, service: string, avoided?: string): Server {
-    const servers = this.#servers.filter(
-      ({ commands, services }) => commands.includes(command) && services.includes(service),
-    );
+    const servers = this.#serversFor(command, service);
     const server = servers.find(({ process }) => process !== avoided) ?? servers[0];
     if (server === undefined) throw notAllowed(command, service);
     return server;

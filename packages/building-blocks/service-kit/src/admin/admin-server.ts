@@ -7,6 +7,7 @@ import { type ClientHost, clientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { spawnReachable } from '../groups/member-actors.ts';
 import type { MemberChanges } from '../members/member-changes.ts';
+import type { MemberGroup } from '../members/member-group.ts';
 import type { ReplicatedHandle } from '../members/replicated-handle.ts';
 import { BackupDownloads } from './backup-downloads.ts';
 
@@ -48,6 +49,8 @@ export interface AdminDescription {
   readonly process: string;
   readonly commands: readonly AdminCommand[];
   readonly services: readonly string[];
+  /** The services whose members change only if a quorum of their processes makes the call. */
+  readonly needQuorumOfCalls?: readonly string[];
 }
 
 /** Errors are sent as plain fields, because a cause may not be data. */
@@ -123,7 +126,13 @@ function serverOf(
   downloads: BackupDownloads,
 ): (request: AdminRequest) => Promise<unknown> {
   return async (request) => {
-    if (request.kind === 'describe') return { process, commands, services: [...handles.keys()] };
+    if (request.kind === 'describe') {
+      const services = [...handles.keys()];
+      const needQuorumOfCalls = services.filter(
+        (name) => (handles.get(name) as { readonly memberGroup?: MemberGroup }).memberGroup?.needsQuorumOfCalls,
+      );
+      return { process, commands, services, needQuorumOfCalls };
+    }
     if ('id' in request)
       return request.kind === 'backup-next' ? await downloads.next(request.id) : downloads.end(request.id);
     const { kind: command, service, timeout } = request;
@@ -137,7 +146,7 @@ function serverOf(
     if (request.kind === 'compare') return await compare(handle);
     const { method, member } = request;
     if (!MEMBER_METHODS.includes(method)) throw optionInvalid('method', `one of ${MEMBER_METHODS.join(', ')}`, method);
-    if (!(method in handle)) throw doesNotRunOn('Raft', service);
+    if (!(method in handle)) throw doesNotRunOn('Raft, Paxos or PBFT', service);
     const changes = handle as unknown as MemberChanges;
     if (method !== 'listMembers') {
       log.warn({ service, method, member }, 'an administrator changes the members');

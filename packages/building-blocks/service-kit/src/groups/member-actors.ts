@@ -100,3 +100,8 @@ function preferLocal(host: ClientHost, local: Refs, clustered: Refs): Refs {
 function byId<R>({ group }: GroupName, refs: Refs): Map<NodeId, R> {
   return new Map([...membersAmong(group, refs)].sort(([a], [b]) => compareIds(a, b))) as Map<NodeId, R>;
 }
+
+/** Whether members that have been found run in processes of their own, rather than on the threads of one. */
+export const runInProcesses = (host: ClientHost, members: ReadonlyMap<NodeId, unknown>): boolean =>
+  host.process !== undefined &&
+  [...members].every(([id, ref]) => host.isRemote(ref as Ref<unknown>) || id === host.process);

@@ -1,5 +1,6 @@
-/** Gives a member of a fixed group a new store. A kill leaves the old store, no store, or the complete new one. */
+/** Gives a member a new store. A kill leaves the old store, or the complete new one in its place or in `.replaced`. */
 import { dirname, join } from 'node:path';
+import type { Disk } from '@troupe/actors';
 import type { Volume } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
@@ -7,10 +8,17 @@ import { writeOrigin } from '../volumes/origin.ts';
 import { mustHaveOwnDirectory } from '../volumes/own-directory.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import type { PreparedGroup } from './prepare-group.ts';
+import { RECORD_FILE } from './record-file.ts';
+
+/** The directory beside a store that holds its member's former stores, named `MEMBER-TIME`. */
+export const replacedDirectoryOf = ({ path }: StoreLocation): string => join(dirname(path), '.replaced');
+
+const nextPathOf = (location: StoreLocation): string => join(replacedDirectoryOf(location), `${location.self}.new`);
 
 /**
  * The old store is moved to `.replaced`, and never deleted.
  *
+ * @param complete writes the record of the new store, which lets `finishReplacement` use that store
  * @throws (rejects) TROUPE_STORAGE_…, the error for another machine, and the errors of `fill`
  */
 export async function replaceStore(
@@ -19,11 +27,12 @@ export async function replaceStore(
   volumes: Volumes,
   location: StoreLocation,
   fill: (volume: Volume) => Promise<void>,
+  complete?: (next: StoreLocation) => Promise<void>,
 ): Promise<void> {
   const { disk } = host;
   const { self, path, cluster: name } = location;
-  const directory = join(dirname(path), '.replaced');
-  const next = { ...location, path: join(directory, `${self}.new`) };
+  const directory = replacedDirectoryOf(location);
+  const next = { ...location, path: nextPathOf(location) };
   await mustHaveOwnDirectory(disk, path);
   await disk.makeDirectory(directory);
   await disk.remove(next.path);
@@ -32,10 +41,24 @@ export async function replaceStore(
   await prepared.record.mustAdmit();
   const origin = await prepared.originForJoin();
   if (origin !== undefined) await writeOrigin(next, origin, disk);
+  await complete?.(next);
   if (await disk.exists(path)) await disk.rename(path, join(directory, `${self}-${Math.floor(host.wall())}`));
   await disk.rename(next.path, path);
   for (const parent of [dirname(path), directory]) await disk.syncDirectory(parent);
   await prepared.record.created(self);
   await prepared.joined(self);
-  host.log.warn({ name, member: self, path }, 'rebuilt the store of a member from the other members');
+  host.log.warn(
+    { name, member: self, path },
+    complete ? 'a member has a new store, and joins its group' : 'rebuilt the store of a member from the other members',
+  );
+}
+
+/** Moves a complete new store into place, if a kill has left its member without a store. */
+export async function finishReplacement(disk: Disk, location: StoreLocation): Promise<void> {
+  const next = nextPathOf(location);
+  if (!(await disk.exists(join(next, RECORD_FILE)))) return;
+  // Once the old store has voted again, the new one no longer knows which votes to stay out of.
+  if (await disk.exists(location.path)) await disk.remove(next);
+  else await disk.rename(next, location.path);
+  for (const parent of [dirname(location.path), dirname(next)]) await disk.syncDirectory(parent);
 }

@@ -23,17 +23,19 @@ export class StoreChecker {
   readonly olderCopies: OlderCopies;
   readonly #host: ClientHost;
   readonly #plan: RecordPlan;
-  readonly #faults: number;
   readonly #local: LocalRecords;
   readonly #owner: CheckerOwner;
 
   constructor(host: ClientHost, plan: RecordPlan, local: LocalRecords, owner: CheckerOwner) {
     this.#host = host;
     this.#plan = plan;
-    this.#faults = faultsOf(plan);
     this.#local = local;
     this.#owner = owner;
     this.olderCopies = new OlderCopies(host, plan, local);
+  }
+
+  get #faults(): number {
+    return faultsOf(this.#plan);
   }
 
   lacksStamp(self: NodeId): boolean {

@@ -18,7 +18,6 @@ interface StamperOwner {
 export class StoreStamper {
   readonly #host: ClientHost;
   readonly #plan: RecordPlan;
-  readonly #faults: number;
   readonly #local: LocalRecords;
   readonly #owner: StamperOwner;
   /** The `base` of each admitted older copy. The next stamp replaces that history. */
@@ -28,7 +27,6 @@ export class StoreStamper {
   constructor(host: ClientHost, plan: RecordPlan, local: LocalRecords, owner: StamperOwner) {
     this.#host = host;
     this.#plan = plan;
-    this.#faults = faultsOf(plan);
     this.#local = local;
     this.#owner = owner;
   }
@@ -39,7 +37,7 @@ export class StoreStamper {
   }
 
   newHistory(self: NodeId): History {
-    return historyAfter(this.#local.known.highestCountOf(self, this.#faults), this.#host.wall());
+    return historyAfter(this.#local.known.highestCountOf(self, faultsOf(this.#plan)), this.#host.wall());
   }
 
   /** Makes an older copy the current store of its member, so that the others accept its stamps again. */

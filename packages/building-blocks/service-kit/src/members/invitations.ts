@@ -3,7 +3,7 @@
  * that names the group and the member. A process that finds its invitation joins, while it starts or while it runs.
  */
 import { defineActor } from '@troupe/actors';
-import { isTroupeError, TroupeError } from '@troupe/protocol';
+import { type ErrorCode, isTroupeError, TroupeError } from '@troupe/protocol';
 import type { ClientHost } from '../client-host.ts';
 import { spawnReachable } from '../groups/member-actors.ts';
 import type { StorageOption } from '../groups/placement.ts';
@@ -24,11 +24,13 @@ const declinedKeyOf = (group: string, member: string): string => `${keyOf(group,
 /** Repeating a member change cannot fix this error. */
 export const OTHER_MACHINE = 'TROUPE_RAFT_OTHER_MACHINE';
 
-/** @throws (rejects) TROUPE_RAFT_OTHER_MACHINE */
-export async function mustNotHaveDeclined(host: ClientHost, group: string, member: string): Promise<void> {
-  if ((await host.find(declinedKeyOf(group, member))).length === 0) return;
-  const message = `The process '${member}' cannot join '${group}': it runs another version of the machine, or other settings. Its log shows both. Start it with those of the members, and repeat the call.`;
-  throw new TroupeError(OTHER_MACHINE, message, { data: { name: group, member } });
+const otherMachineOf = (group: MemberGroup): ErrorCode => group.otherMachine ?? OTHER_MACHINE;
+
+/** @throws (rejects) the group's code for another machine */
+export async function mustNotHaveDeclined(host: ClientHost, group: MemberGroup, member: string): Promise<void> {
+  if ((await host.find(declinedKeyOf(group.name, member))).length === 0) return;
+  const message = `The process '${member}' cannot join '${group.name}': it runs another version of the machine, or other settings. Its log shows both. Start it with those of the members, and repeat the call.`;
+  throw new TroupeError(otherMachineOf(group), message, { data: { name: group.name, member } });
 }
 
 /** Invites a process to a group until the result is disposed. */
@@ -61,7 +63,7 @@ export function acceptInvitations(lifetime: Lifetime, group: MemberGroup): void 
       } catch (err) {
         if (lifetime.isClosed) return;
         host.log.warn({ group: group.name, err }, 'this process was invited to a group, and could not join it yet');
-        if (isTroupeError(err, OTHER_MACHINE)) declined ??= await decline().catch(() => undefined);
+        if (isTroupeError(err, otherMachineOf(group))) declined ??= await decline().catch(() => undefined);
         await host.sleep(RETRY_MILLISECONDS).catch(() => {});
       }
     }

@@ -8,16 +8,20 @@ import { checkRequestOptions, type RequestOptions } from '../request-options.ts'
 import { CHANGE_TIMEOUT, invite, mustNotHaveDeclined, OTHER_MACHINE } from './invitations.ts';
 import type { AddMemberOptions, MemberGroup, MemberRole } from './member-group.ts';
 
-/** The methods that change the members of a service on Raft. The service keeps serving, and needs a majority. */
+/**
+ * The methods that change the members of a replicated service. The service keeps serving, and needs a quorum. For PBFT in
+ * a cluster, a quorum of the replicas' processes must make the same call.
+ */
 export interface MemberChanges {
-  /** Returns the members and their roles, as a majority has confirmed them. */
+  /** Returns the members and their roles, as a quorum has confirmed them. */
   listMembers(options?: RequestOptions): Promise<Map<string, MemberRole>>;
   /**
    * Adds a member with an empty store, and resolves when it has caught up and votes. In a cluster, the process with that
    * name must run the service, or start it while this call waits. The default timeout is a minute. After a failure,
    * repeat the call.
    *
-   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_OUTCOME_UNKNOWN, TROUPE_SERVICE_UNSUPPORTED, TROUPE_RAFT_…
+   * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_OUTCOME_UNKNOWN, TROUPE_SERVICE_UNSUPPORTED,
+   * TROUPE_SERVICE_FEATURE_UNAVAILABLE, and the errors of the protocol
    * @example
    * ```ts
    * await handle.addMember('d');
@@ -27,7 +31,7 @@ export interface MemberChanges {
   /**
    * Removes a member, or abandons its unfinished replacement. Its store is kept.
    *
-   * @throws (rejects) TROUPE_OPTION_INVALID if there is no such member, TROUPE_SERVICE_UNSUPPORTED, TROUPE_RAFT_…
+   * @throws (rejects) TROUPE_OPTION_INVALID if there is no such member, and the errors of `addMember`
    */
   removeMember(member: string, options?: RequestOptions): Promise<void>;
   /**
@@ -113,6 +117,8 @@ class Change {
         'an attached one',
       );
     if (!isLocal && node !== undefined) throw optionInvalid('node', 'absent for a member of another process', node);
+    const [first] = this.#groups;
+    if (first?.admit !== undefined) return await first.admit(member, { ...this.#options, ...this.#left() }, replaces);
     if (replaces) await this.remove(member, true);
     if (!isLocal) return await this.#step(this.#invite(member));
     for (const group of this.#groups) {
@@ -138,7 +144,7 @@ class Change {
       } catch (error) {
         if (this.#left().timeout > 0) throw error;
       }
-      for (const group of this.#groups) await mustNotHaveDeclined(host, group.name, member);
+      for (const group of this.#groups) await mustNotHaveDeclined(host, group, member);
       if (this.#left().timeout > POLL_MILLISECONDS) continue;
       const message = `The process '${member}' did not join '${name}' in time. Check that it starts the service, and read its log.`;
       throw serviceError('TROUPE_SERVICE_OUTCOME_UNKNOWN', message, { name, member });

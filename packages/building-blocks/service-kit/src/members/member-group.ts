@@ -1,4 +1,5 @@
 /** The interface that a replication protocol implements so that the members of its services can change. */
+import type { ErrorCode } from '@troupe/protocol';
 import type { RequestOptions } from '../request-options.ts';
 import type { ReplicaComparison } from './replica-comparison.ts';
 
@@ -20,12 +21,18 @@ export interface MemberGroup {
   readonly name: string;
   /** Whether each member runs in a process of its own. */
   readonly spansProcesses: boolean;
+  /** @internal Whether a change needs the same call in a quorum of the members' processes. */
+  readonly needsQuorumOfCalls?: boolean;
+  /** @internal The code of the error for a process with another machine. @default 'TROUPE_RAFT_OTHER_MACHINE' */
+  readonly otherMachine?: ErrorCode;
   /** Whether this handle can start the member. @throws TROUPE_NODE_UNKNOWN if it lacks the member's thread */
   canStart(member: string, node: string | undefined): boolean;
   /** Returns the members that a majority has confirmed. */
   list(options: RequestOptions): Promise<Map<string, MemberRole>>;
   /** Starts the member in this process with an empty store, and makes it a voter. A voter keeps a usable store. */
   add(member: string, options: AddMemberOptions): Promise<void>;
+  /** @internal Does a whole addition or replacement, also that of another process's member. */
+  admit?(member: string, options: AddMemberOptions, replaces: boolean): Promise<void>;
   /** @internal Compares the states of the members. */
   compare?(options?: RequestOptions): Promise<ReplicaComparison>;
   /**

@@ -22,7 +22,7 @@ export const PAXOS_ERRORS = {
   TROUPE_PAXOS_NOT_RUNNING:
     'No member of that group is running, or the member in `data.id` is not. Start it first, or check its name.',
   TROUPE_PAXOS_STORE_MISSING:
-    "A member's store does not exist, and the others are not a quorum or run in other processes. For a new group, set `storage.create`. Otherwise check the path and the mount.",
+    "A member's store does not exist, and the others are not a quorum or run in other processes. For a new group, set `storage.create`. Otherwise check the path and the mount, or replace the member.",
   TROUPE_PAXOS_FOREIGN_STORE:
     'The path holds other files, or a store with another group, machine version, format, set of acceptors or quorum sizes. Use the original settings or another directory. To upgrade the machine, use `acceptMachine`.',
 } as const satisfies Readonly<Record<ErrorCode, string>>;

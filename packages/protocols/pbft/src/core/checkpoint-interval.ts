@@ -20,8 +20,9 @@ const ENTRY_BYTES = threshold('pbft.checkpoint-interval.entryBytes', 512, [16, 6
 /** Precedes the consent in the `suspects` of a status. It cannot be the name of a client. */
 const CONSENT = '\nconsent';
 
-/** Whether `lastExecuted` is the sequence number of a checkpoint. */
-export function isAtCheckpoint({ lastExecuted, settings, interval }: PbftState): boolean {
+/** Whether `lastExecuted` is the sequence number of a checkpoint. The end of an epoch is one, wherever it falls. */
+export function isAtCheckpoint({ lastExecuted, settings, interval, stop, failedAt }: PbftState): boolean {
+  if (stop !== undefined || lastExecuted === settings.start?.sequence) return lastExecuted !== failedAt;
   return lastExecuted % settings.checkpointInterval === 0 && lastExecuted !== interval?.skipped;
 }
 

@@ -19,4 +19,6 @@ export interface Cryptography extends Verifier {
   sign(digest: string): string;
   /** Returns the MAC of a digest under the key that the owner shares with `peer`. Both ends compute the same value. */
   mac(peer: string, digest: string): string;
+  /** @internal The epoch from which the MAC keys are derived. Its MACs need no further binding. */
+  readonly macEpoch?: number;
 }

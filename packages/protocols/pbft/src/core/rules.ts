@@ -54,6 +54,8 @@ export interface Rules {
   keepsForLaggingPeers(): boolean;
   /** The primary verifies a client's signature before it orders the request, so that every backup can accept it. */
   ordersSigned(hasValidSignature: boolean): boolean;
+  /** The number of replicas that must consent to a change of members. */
+  consentsNeeded(settings: GroupSettings): number;
   /** The session table is part of the checkpoint. */
   restoredSessions(checkpointed: SessionTable, current: SessionTable): SessionTable;
 }
@@ -81,5 +83,6 @@ export const RULES: Rules = {
   checkpointsResult: (mode) => mode !== 'query',
   keepsForLaggingPeers: () => true,
   ordersSigned: (hasValidSignature) => hasValidSignature,
+  consentsNeeded: ({ quorum }) => quorum,
   restoredSessions: (checkpointed) => checkpointed,
 };

@@ -1,5 +1,6 @@
 /** The core's cryptography from `node:crypto`: SHA-256, Ed25519 and HMAC-SHA-256. */
 import { diffieHellman, hash, hkdfSync, sign, verify } from 'node:crypto';
+import { boundDigest } from '../core/membership.ts';
 import type { Cryptography, Verifier } from '../index.ts';
 import { type KeySet, type NamedKeys, privateKey, publicKey, publicKeysOf } from './keys.ts';
 
@@ -8,8 +9,20 @@ const SHA256_BYTES = 32;
 /** The length of a SHA-256 digest in base64. */
 const DIGEST_LENGTH = 44;
 
-/** Returns a verifier that needs only the public keys of a key set. */
+/** Returns a verifier that needs only the public keys of a key set. With `keys.current`, it is for those replicas. */
 export function verifierOf(keys: KeySet): Verifier {
+  const { current } = keys;
+  if (current === undefined) return unboundVerifier(keys);
+  const verifier = unboundVerifier({ ...keys, replicas: current.replicas });
+  return {
+    digest: verifier.digest,
+    verify: (signer, digest, signature) =>
+      verifier.verify(signer, boundDigest(verifier, current.epoch, digest), signature),
+  };
+}
+
+/** Verifies the signatures of `keys.replicas` and `keys.clients`, without regard to an epoch. */
+export function unboundVerifier(keys: KeySet): Verifier {
   const signers = new Map([...keys.replicas, ...keys.clients].map((each) => [each.name, publicKey(each, 'signing')]));
   return {
     digest: (data) => hash('sha256', data, 'base64'),
@@ -24,7 +37,7 @@ export function verifierOf(keys: KeySet): Verifier {
 }
 
 /** Returns the cryptography of the replica or client whose private keys come first in `keys`. */
-export function cryptographyOf(keys: KeySet): Cryptography {
+export function cryptographyOf(keys: KeySet, macEpoch = 0): Cryptography {
   const own = keys.privateKeys[0] as NamedKeys;
   const listed = publicKeysOf(keys, own.name) as NamedKeys;
   const signingKey = privateKey(own, listed, 'signing');
@@ -32,11 +45,12 @@ export function cryptographyOf(keys: KeySet): Cryptography {
   const macs = new Map<string, (digest: string) => string>();
   for (const peer of [...keys.replicas, ...keys.clients]) {
     const secret = diffieHellman({ privateKey: agreementKey, publicKey: publicKey(peer, 'agreement') });
-    const purpose = `troupe pbft mac 1 ${[own.name, peer.name].sort().join(' ')}`;
+    const purpose = `troupe pbft mac 1 ${[own.name, peer.name].sort().join(' ')}${macEpoch > 0 ? ` epoch ${macEpoch}` : ''}`;
     macs.set(peer.name, hmacOfDigests(new Uint8Array(hkdfSync('sha256', secret, '', purpose, SHA256_BYTES))));
   }
   return {
-    ...verifierOf(keys),
+    ...unboundVerifier(keys),
+    macEpoch,
     sign: (digest) => sign(null, Buffer.from(digest), signingKey).toString('base64'),
     mac(peer, digest) {
       const mac = macs.get(peer);

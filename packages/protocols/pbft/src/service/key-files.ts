@@ -19,9 +19,9 @@ const PRIVATE_SUFFIX = '.private.json';
  */
 export async function writeKeys(directory: string, keys: KeySet): Promise<string[]> {
   checkKeySet(keys);
-  const { replicas, clients, privateKeys } = keys;
+  const { replicas, clients, privateKeys, current } = keys;
   return await writeKeyFiles(directory, [
-    { name: PUBLIC_FILE, isPrivate: false, content: { replicas, clients } },
+    { name: PUBLIC_FILE, isPrivate: false, content: { replicas, clients, current } },
     ...privateKeys.map((content) => ({ name: content.name + PRIVATE_SUFFIX, isPrivate: true, content })),
   ]);
 }
@@ -60,7 +60,7 @@ export async function writeKeyFiles(
  * @throws (rejects) TROUPE_PBFT_KEYS_MISSING, TROUPE_PBFT_KEYS_INVALID, TROUPE_PBFT_KEYS_FOREIGN
  */
 export async function readKeys(directory: string): Promise<KeySet> {
-  const { replicas, clients } = await readKeyFile<KeySet>(join(directory, PUBLIC_FILE));
+  const { replicas, clients, current } = await readKeyFile<KeySet>(join(directory, PUBLIC_FILE));
   // Hidden files are skipped: archives made on macOS add one beside each file.
   const files = (await currentDisk().list(directory)).filter(
     (file) => file.endsWith(PRIVATE_SUFFIX) && !file.startsWith('.'),
@@ -70,7 +70,7 @@ export async function readKeys(directory: string): Promise<KeySet> {
     const { name, signing, agreement } = await readKeyFile<NamedKeys>(join(directory, file));
     privateKeys.push({ name, signing, agreement });
   }
-  const keys = { replicas, clients, privateKeys };
+  const keys = { replicas, clients, privateKeys, ...(current !== undefined && { current }) };
   checkKeySet(keys);
   return keys;
 }

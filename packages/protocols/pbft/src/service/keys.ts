@@ -18,9 +18,20 @@ export interface NamedKeys {
 
 /** The public keys of a whole group, and the private keys that are available to this program. */
 export interface KeySet {
+  /** The founders. They identify the group, even after they have been removed. */
   readonly replicas: readonly NamedKeys[];
   readonly clients: readonly NamedKeys[];
   readonly privateKeys: readonly NamedKeys[];
+  /** The replicas after a change of members, from `handle.currentKeys`. A handle then trusts no earlier key. */
+  readonly current?: CurrentReplicas;
+}
+
+/** The replicas of a group after its members have changed `epoch` times. */
+export interface CurrentReplicas {
+  readonly epoch: number;
+  /** How many of them may be faulty. */
+  readonly faults: number;
+  readonly replicas: readonly NamedKeys[];
 }
 
 /** The options of `generateKeys`. */
@@ -90,6 +101,7 @@ export function checkKeySet(keys: KeySet): void {
       throw invalid(`'${list}' is not a list of named keys`);
   }
   if (hasDuplicates([...keys.replicas, ...keys.clients].map(({ name }) => name))) throw invalid('a name occurs twice');
+  if (keys.current !== undefined && !isCurrent(keys.current)) throw invalid("'current' is not from handle.currentKeys");
   for (const own of keys.privateKeys) {
     const listed = publicKeysOf(keys, own.name);
     const matches = (use: Use): boolean =>
@@ -141,8 +153,15 @@ export function isNamedKeys(keys: Partial<NamedKeys> | null): boolean {
   );
 }
 
+function isCurrent(current: CurrentReplicas | null): boolean {
+  const { epoch, faults, replicas } = current ?? ({} as CurrentReplicas);
+  if (![epoch, faults].every((count) => Number.isSafeInteger(count) && count > 0)) return false;
+  if (!Array.isArray(replicas) || !replicas.every(isNamedKeys)) return false;
+  return replicas.length > 3 * faults && !hasDuplicates(replicas.map(({ name }) => name));
+}
+
 /** Ignores case, as some file systems do. */
-function hasDuplicates(names: readonly string[]): boolean {
+export function hasDuplicates(names: readonly string[]): boolean {
   return new Set(names.map((name) => name.toLowerCase())).size < names.length;
 }
 

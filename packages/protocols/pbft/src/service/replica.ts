@@ -19,6 +19,8 @@ export interface ReplicaOptions extends PbftOptions {
   readonly store: StoreOptions | undefined;
   /** The secret from which `start` derived the keys, if it was given none. A system snapshot needs it. */
   readonly keysSecret?: string;
+  /** The public key of a replica that has joined. `keys` has its private key, unless that has been erased. */
+  readonly joinedKey?: string;
 }
 
 /** @internal */

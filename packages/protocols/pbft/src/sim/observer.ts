@@ -122,15 +122,18 @@ function onIndication(
     verifyEquivocation(proof, { group: GROUP, nodes }, standInCryptography('auditor'));
     if (!byzantine.has(proof.replica))
       broken.set('only Byzantine replicas are accused', `${node} accuses ${proof.replica}`);
+  } else if (indication.kind === 'accused') {
+    if (!byzantine.has(indication.replica))
+      broken.set('only Byzantine replicas are accused', `${node} accuses ${indication.replica}`);
   } else if (indication.kind === 'state-diverged') {
     broken.set(
       'correct replicas execute the same operation at each index',
       `${node} diverged at checkpoint ${indication.sequence}`,
     );
   } else if (indication.kind === 'sent') {
-    const { vote, view, sequence, digest } = indication;
+    const { vote, epoch, view, sequence, digest } = indication;
     if (digest === NULL_DIGEST) reached.add('null request');
-    const key = `${vote === 'commit' ? vote : node} ${view} ${sequence}`;
+    const key = `${vote === 'commit' ? vote : node} ${epoch} ${view} ${sequence}`;
     const earlier = votes.get(key) ?? digest;
     votes.set(key, digest);
     if (earlier === digest) return;

@@ -2,6 +2,10 @@
 
 import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
 import type { DrawOption } from '@troupe/sim';
+import { isAuthentic } from '../core/frames.ts';
+import { epochOf, inEpoch } from '../core/membership.ts';
+import type { ReplicaRequest } from '../core/shape.ts';
+import { isMember } from '../core/state.ts';
 import {
   BEHAVIOURS,
   type Behaviour,
@@ -13,15 +17,7 @@ import {
   type Rules,
   standInCryptography,
 } from '../core/testing/index.ts';
-import type {
-  GroupOptions,
-  Pbft,
-  PbftIndication,
-  PbftOptions,
-  PbftReply,
-  PbftRequest,
-  PbftSettings,
-} from '../index.ts';
+import type { GroupOptions, Pbft, PbftIndication, PbftOptions, PbftReply, PbftSettings } from '../index.ts';
 import { exploredStep, isExplored } from './exploration.ts';
 
 export const GROUP = 'sim';
@@ -41,14 +37,20 @@ type Probe =
   | {
       readonly kind: 'sent';
       readonly vote: 'pre-prepare' | 'prepare' | 'commit';
+      readonly epoch: number;
       readonly view: number;
       readonly sequence: number;
       readonly digest: string;
     }
+  /** A proof of equivocation in a later epoch than the founders'. */
+  | { readonly kind: 'accused'; readonly replica: NodeId }
   | { readonly kind: 'ignored'; readonly reason: string; readonly blamed: string | null };
 
 export type SimulatedPbft = Omit<Pbft, 'Request' | 'Reply' | 'Indication'> & {
-  Request: PbftRequest | { readonly kind: 'report'; readonly report: Report } | { readonly kind: 'group' | 'progress' };
+  Request:
+    | ReplicaRequest
+    | { readonly kind: 'report'; readonly report: Report }
+    | { readonly kind: 'group' | 'progress' };
   Reply:
     | PbftReply
     | { readonly kind: 'group'; readonly group: Required<GroupOptions> }
@@ -118,15 +120,19 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
       if (isExplored(state.settings)) return exploredStep(correct, state, event as Event<Pbft>, inner);
       const isByzantine = behavioursOf(state.settings).length > 0;
       if (event.kind === 'request' && event.request.kind === 'progress')
-        return out.reply(event.id, { kind: 'progress', index: isByzantine ? Number.MAX_SAFE_INTEGER : state.index });
+        return out.reply(event.id, {
+          kind: 'progress',
+          index: isByzantine || !isMember(state) ? Number.MAX_SAFE_INTEGER : state.index,
+        });
       if (isByzantine) {
         if (event.kind === 'start') out.indicate({ kind: 'byzantine' });
         return step(inner);
       }
       const { settings } = state;
+      const epoch = epochOf(settings);
       if (event.kind === 'request' && event.request.kind === 'group')
-        return out.reply(event.id, { kind: 'group', group: settings });
-      if (event.kind === 'start') out.indicate({ kind: 'correct', nodes: settings.nodes });
+        return out.reply(event.id, { kind: 'group', group: state.founding ?? settings });
+      if (event.kind === 'start') out.indicate({ kind: 'correct', nodes: (state.founding ?? settings).nodes });
       const ignore = (reason: string): void => {
         // With signatures, every backup can authenticate the requests that a correct primary orders.
         const isForged = settings.authentication === 'signed' && reason === 'batch with an unauthenticated request';
@@ -140,9 +146,16 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
         const frame = to === watched ? decode(bytes, GROUP) : undefined;
         if (frame?.sender !== state.settings.self || !('digest' in frame.message && 'view' in frame.message)) return;
         const { kind: vote, view, sequence, digest } = frame.message;
-        out.indicate({ kind: 'sent', vote, view, sequence, digest });
+        // A vote that waited for the disk may belong to the previous epoch.
+        if (epoch === 0 ? epochOf(state.settings) > 0 : !isAuthentic(frame, inEpoch(standInCryptography(to), epoch)))
+          return;
+        out.indicate({ kind: 'sent', vote, epoch, view, sequence, digest });
       };
-      step(intercept(inner, { send, ignore }));
+      const indicate: Effects<Pbft>['indicate'] = (each) =>
+        out.indicate(
+          each.kind === 'equivocation-detected' && epoch > 0 ? { kind: 'accused', replica: each.proof.replica } : each,
+        );
+      step(intercept(inner, { send, ignore, indicate }));
     },
   };
 }

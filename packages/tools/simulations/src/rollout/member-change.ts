@@ -35,8 +35,17 @@ export async function bringBack(world: World): Promise<void> {
   await finishChange(world);
 }
 
-async function attempt(world: World, { member, method }: Change): Promise<boolean> {
-  const caller = method === 'replaceMember' ? member : world.pick('caller of removeMember', world.observed.members);
+async function attempt(world: World, change: Change): Promise<boolean> {
+  const { engine, members } = world.observed;
+  const { member, method } = change;
+  // PBFT needs the call of a quorum of the processes.
+  const others = engine === 'pbft' ? members.filter((other) => other !== member) : [];
+  const caller = method === 'replaceMember' ? member : world.pick('caller of removeMember', members);
+  const [isDone] = await Promise.all([caller, ...others].map((process) => call(world, process, change)));
+  return isDone as boolean;
+}
+
+async function call(world: World, caller: string, { member, method }: Change): Promise<boolean> {
   try {
     return await world.call(
       caller,

@@ -89,7 +89,7 @@ export async function startParty<Command, Query, Result, Answer>(
     const endpoints = party.endpoints().set(self, replica);
     superviseReplicas(lifetime, plan, endpoints);
     const handle = new PbftHandle(machine, { ...settings, lifetime, replicas: endpoints, events, isDirect: true });
-    monitorGroup(lifetime, handle, { isClustered: true, self, storage, quorum: group.quorum, faults: group.faults });
+    monitorGroup(lifetime, handle, { isClustered: true, self, storage, group });
     await handle.groupVersions.start([self], true);
     return handle;
   });
