@@ -84,13 +84,16 @@ export async function openShop(system: System, { directory, products, mailUrl, r
    * A customer who got no answer repeats the call with the same id, and gets the outcome of the first call.
    */
   async function checkout(id: string, cart: Cart) {
-    await using held = await locks.lock(`user:${cart.user}`);
+    const held = await locks.lock(`user:${cart.user}`);
     try {
       return await sagas.run({ ...cart, fence: held.fence }, { id });
     } catch (error) {
       // The first call started the saga with another fencing token.
       if (isTroupeError(error, 'TROUPE_SAGA_ID_CONFLICT')) return await sagas.wait(id);
       throw error;
+    } finally {
+      // The saga's steps check the fence, so its outcome holds even if the lock was lost. An unreleased lock expires.
+      await held.unlock().catch(() => {});
     }
   }
 
