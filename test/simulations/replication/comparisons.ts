@@ -111,6 +111,7 @@ export class ComparisonEpisode {
       problems,
       members.flatMap(({ problem, trouble }) => (trouble !== 'old' && problem) || []),
     );
+    run.expect('the logged stops', takeLogs(run, /member stops/), members.filter(({ mustStop }) => mustStop).length);
     run.expect(
       'the stopped replicas',
       members.map(({ replica }) => replica.isStopped),

@@ -34,7 +34,7 @@ class ClusterOperator {
     const protocol = site.run.deal('protocol', [
       {},
       {},
-      { olderCopies: { max: 3, catchesUp: false, isDefault: true } },
+      { olderCopies: { max: 3, catchesUp: false } },
       { olderCopies: { max: 1, catchesUp: true }, faults: 1, bootstraps: true, members: NAMES },
     ]);
     this.#site = site;

@@ -157,7 +157,7 @@ export class RecordCluster {
     const levels = service.process.logs
       .filter(({ text }) => /older copy|OlderCopy|member stops/.test(text))
       .map(({ level }) => level);
-    const ofCopy = options.olderCopies?.catchesUp ? ['warn'] : ['error', 'warn'];
+    const ofCopy = options.olderCopies?.catchesUp ? ['warn'] : ['error'];
     run.expect('the log', levels, [...(peer.olderCopy ? ofCopy : []), ...(isRejected ? ['error'] : [])]);
     if (!isRejected) return;
     run.expect(
