@@ -39,6 +39,7 @@ it('a full store with a long history survives overwrites, and answers after a cr
   expect([crashes, accepted.size > 20]).toEqual([0, true]);
 
   await system.kill('a');
-  for (const [prefix, value] of accepted) expect((await store.get(`${prefix}/39`, patient))?.value === value).toBe(true);
+  for (const [prefix, value] of accepted)
+    expect((await store.get(`${prefix}/39`, patient))?.value === value).toBe(true);
   expect(crashes).toBe(1);
 });

@@ -136,6 +136,17 @@ it.each(['a machine on raft', 'a machine on pbft', 'a table on pbft', 'writes on
   },
 );
 
+it('the callers of a group that has stopped learn why', async () => {
+  await simulateProcesses({ processes: { a: mainOf('a table on raft', silent) } }, async (world) => {
+    await allUp(world);
+    await world.call('a', ({ write }) => write(1));
+    await world.sleep(500);
+    world.kill('a');
+    await world.upgrade('a', mainOf('a table on raft', edited));
+    await expect(world.call('a', ({ read }) => read(0))).rejects.toThrow(/Start the previous code/);
+  });
+});
+
 it('a table that is too large to hash in one step stops after such an edit', async () => {
   const create = () => ({ total: 0, rows: new Array(1_000_000).fill(0) });
   const outcome = await run('a table on raft', { ...silent, create }, { ...edited, create }, { reads: 1 });

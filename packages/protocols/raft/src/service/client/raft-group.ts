@@ -54,6 +54,8 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
       const attempt = attemptOf(outcome, to);
       if (attempt.kind === 'answered') this.machineFailure = undefined;
       else if (attempt.kind === 'failed' && isApplyFailure(attempt.error)) this.machineFailure = attempt.error;
+      else if (attempt.kind === 'failed' && isTroupeError(attempt.cause, 'TROUPE_STATE_DIFFERS'))
+        this.machineFailure = attempt.cause;
       done(attempt);
     });
   }
