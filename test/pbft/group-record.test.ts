@@ -2,7 +2,7 @@ import { clientHost, listMember } from '@troupe/service-kit';
 import * as pbft from 'troupe/pbft';
 import { expect, it } from 'vitest';
 import { onNodes } from '../services/fixtures/scenarios.ts';
-import { holds, mainOf, simulate, startError, until, use, writeTwice } from '../services/fixtures/simulated.ts';
+import { holds, mainOf, simulate, startError, until, writeTwice } from '../services/fixtures/simulated.ts';
 import { type Any, NAME, SUBJECTS, type Subject } from '../services/fixtures/subjects.ts';
 import { allUp } from '../simulate.ts';
 
@@ -87,28 +87,4 @@ it('accepts a store that was bootstrapped and used during a rollback', () =>
     await world.start('b');
     await world.restart('b');
     expect(await holds(world, subject, receipt, 'b')).toBe(true);
-  }));
-
-it('a replica on an older copy is healthy only after a checkpoint, also if it crashes before that', () =>
-  simulate(processes, mainOf(subject, { processes }), async (world) => {
-    await writeTwice(world, subject);
-    await allUp(world);
-    // A clean stop takes a checkpoint, after which no store counts as new.
-    await world.restart('a');
-    const checkpointOf = async (name: string): Promise<number> =>
-      (await use(world, name, (handle): Promise<Any> => (handle.handle ?? handle).status())).get(name).stableCheckpoint;
-    const first = await checkpointOf('b');
-    const older = world.disk('b').copy();
-    await writeTwice(world, subject);
-    await world.sleep(6_000);
-    for (const name of ['b', 'd']) world.kill(name);
-    world.disk('b').replace(older);
-    await world.start('b');
-    // Two replicas have exposed the copy. Without a quorum, the group takes no checkpoint.
-    world.kill('c');
-    await world.sleep(1_000);
-    world.kill('b');
-    await Promise.all(['b', 'c', 'd'].map(world.start));
-    await until(world, 'b', 'isHealthy');
-    expect(await checkpointOf('b')).toBeGreaterThan(first);
   }));

@@ -154,6 +154,8 @@ export class RecordCluster {
       isRejected ? [[], verdict] : [[self], undefined],
     );
     if (verdict === ADMITTED) peer.olderCopy = 'pending';
+    if (verdict === ADMITTED && options.olderCopies?.catchesUp)
+      run.expect('whether the store remembers that it catches up', this.storeOf(peer).record?.isCatchingUp, true);
     const levels = service.process.logs
       .filter(({ text }) => /older copy|OlderCopy|member stops/.test(text))
       .map(({ level }) => level);
