@@ -141,7 +141,7 @@ export class BadInput implements Workload {
       ? [[...run.deal('list', LISTS), ...run.deal('depth', [[], [0], [0, 0], [0, 1]])], true]
       : run.deal('header', [
           [[], 4],
-          [[0], 5],
+          [[0], 6],
           [[0], 1],
           [[1], 'U'],
           [[2], 0.5],

@@ -147,22 +147,27 @@ export class StoreModel implements Model {
     this.#run.expect(subject, await attempt.then(() => 'accepted', codeOf), code);
   }
 
-  /** A `durable` service on PostgreSQL names the tables of separate services whose data it does not have. */
-  #verifyWarnings(site: Site): void {
-    const isSeparate = ({ backend, path }: Site): boolean => backend.name === 'postgres' && /^troupe_[eqw]/.test(path);
-    const others = [...this.#sites].filter((each) => each !== site && isSeparate(each)).map(({ path }) => path);
-    const warns = site.backend.name === 'postgres' && site.kind === 'durable' && others.length > 0;
+  /** Returns the PostgreSQL stores of separate services for a `durable` one, and the reverse. */
+  #storesBeside({ backend, kind }: Site): string[] {
+    const isOther = (each: Site): boolean =>
+      each.backend.name === 'postgres' && (each.kind === 'durable') !== (kind === 'durable');
+    return backend.name === 'postgres' ? [...this.#sites].filter(isOther).map(({ path }) => path) : [];
+  }
+
+  #verifyWarnings(tables: readonly string[]): void {
     this.#run.expect(
       'the tables in warnings',
-      this.#warnings.map((text) => text.match(/(?<= )troupe_\w+/g)?.toSorted()),
-      warns ? [others.sort()] : [],
+      this.#warnings.map((text) => text.match(/(?<= )(troupe|store)_\w+/g)?.toSorted()),
+      tables.length > 0 ? [tables.toSorted()] : [],
     );
   }
 
   async #create(): Promise<void> {
     const site = this.#newSite(this.#run.deal('kind', KINDS), [], this.#backends);
-    const store = await this.#open(site);
-    this.#verifyWarnings(site);
+    const hidesData = site.path.startsWith('troupe_') && this.#storesBeside(site).length > 0;
+    if (hidesData) await this.#rejects('an empty start beside other tables', this.#open(site), MISSING);
+    const store = await this.#open(site, hidesData ? { create: true } : {});
+    this.#verifyWarnings([]);
     this.#run.expect('whether a new store has an id', Boolean(store.identity?.id), true);
     await this.#use(site, store);
   }
@@ -194,7 +199,7 @@ export class StoreModel implements Model {
     site.kind = 'durable';
     site.reference.epochs.delete(0);
     const store = await this.#open(site, { takeOver: true });
-    this.#verifyWarnings(site);
+    this.#verifyWarnings(this.#storesBeside(site));
     const taken = {
       ...identity,
       id: store.identity?.id,
@@ -306,7 +311,7 @@ export class StoreModel implements Model {
         await this.#rejects('a reader of an absent store', openReader(backend.source(absent.path)), MISSING);
       if (backend.name !== 'postgres') continue;
       await (await this.#open(absent)).close();
-      this.#verifyWarnings(absent);
+      this.#verifyWarnings([]);
     }
     for (const option of [
       null,
