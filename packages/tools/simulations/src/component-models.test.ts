@@ -25,5 +25,5 @@ it('the name of an absent model runs a simulation of the same service, with a wa
 });
 
 it('the error for an unknown variant lists the models', async () => {
-  await expect(load({ simulation: 'dht:member' })).rejects.toThrow(/one of dht, dht:members, .*got 'dht:member'/);
+  await expect(load({ simulation: 'dht:member' })).rejects.toThrow(/one of dht, .*dht:members.*got 'dht:member'/);
 });

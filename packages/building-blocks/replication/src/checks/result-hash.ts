@@ -11,6 +11,7 @@ import { hashOf, mix } from './state-digest.ts';
 
 const Seed = { List: 11, Unordered: 12, Error: 13, Null: 14 } as const;
 const SHORT_TEXT_MAX = 128;
+const HOLES_VISITED_MAX = 2 ** 16;
 const FNV_PRIME = 0x01000193;
 
 /** @internal Returns the function that hashes the results of a machine. */
@@ -36,13 +37,14 @@ export function resultHashOf(value: unknown, known?: Map<object, number>): numbe
 
 function objectHashOf(value: object, known: Map<object, number> | undefined): number {
   let hash = 0;
-  if (Array.isArray(value)) {
+  if (Array.isArray(value) && (known === undefined || !isLongAndSparse(value))) {
     for (const item of value) hash = mix(hash + 1, resultHashOf(item, known));
     return mix(Seed.List, hash);
   }
-  if (isRecord(value)) {
-    for (const key in value)
-      if (value[key] !== undefined) hash = (hash + mix(textHashOf(key), resultHashOf(value[key], known))) | 0;
+  if (isRecord(value) || Array.isArray(value)) {
+    const fields = value as Record<string, unknown>;
+    for (const key in fields)
+      if (fields[key] !== undefined) hash = (hash + mix(textHashOf(key), resultHashOf(fields[key], known))) | 0;
   } else if (value instanceof Map || value instanceof Set) {
     for (const [key, item] of value.entries())
       hash = (hash + mix(resultHashOf(key, known), resultHashOf(item, known))) | 0;
@@ -52,6 +54,10 @@ function objectHashOf(value: object, known: Map<object, number> | undefined): nu
   } else return isInstance(value) ? resultHashOf(instanceParts(value).data, known) : hashOf(value);
   return mix(Seed.Unordered, hash);
 }
+
+/** Such an array is small to send, but visiting its holes could take minutes. */
+const isLongAndSparse = (array: readonly unknown[]): boolean =>
+  array.length > HOLES_VISITED_MAX && Object.values(array).length < array.length;
 
 function textHashOf(text: string): number {
   if (text.length > SHORT_TEXT_MAX) return hashOf(text);
