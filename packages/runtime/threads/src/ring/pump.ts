@@ -60,6 +60,8 @@ const PUMP_DEFAULTS = {
 
 /** The number of polls between reading the clock and running pending promises, which are comparatively expensive. */
 const POLLS_PER_SPIN = 32;
+/** Polling the cache lines of a longer frame would keep taking them from the thread that is still encoding it. */
+const PREFETCHED_BYTES_MAX = 256;
 /** The initial and minimum number of frames per ring and turn. The limit adapts to how long frames take. */
 const FRAMES_PER_RING_MIN = 16;
 /** The number of small turns between clock reads. */
@@ -104,7 +106,7 @@ export class Pump {
   /** Whether this turn has delivered frames that have not been handled yet. */
   private arriving = false;
   /**
-   * The ring whose last drain had exactly one frame. It is probably a request-reply exchange, so the next frame will
+   * The ring whose last drain had exactly one short frame. It is probably a request-reply exchange, so the next frame will
    * come there.
    */
   private partner: RingReader | undefined = undefined;
@@ -326,7 +328,7 @@ export class Pump {
         }
         const frames = reader.drain(this.framesPerRing, sink, true);
         if (frames === 0) (behind ??= []).push(inbound[index]!);
-        this.partner = frames === 1 ? reader : undefined;
+        this.partner = frames === 1 && reader.offeredBytes < PREFETCHED_BYTES_MAX ? reader : undefined;
         moved += frames;
       } else reader.catchUp();
       if (++index === count) index = 0;
