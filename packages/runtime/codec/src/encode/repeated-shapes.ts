@@ -5,6 +5,9 @@
  */
 
 import { SHAPE_KEY_LENGTH_MAX, SHAPES_MAX, THREAD_SHAPE_KEYS_MAX } from '../bytes/wire.ts';
+import type { HiddenClasses } from '../values/hidden-classes.ts';
+import type { ValueInspector } from '../values/inspector.ts';
+import { LISTINGS_PER_MODEL } from '../values/models.ts';
 import { Shape, sameKeys } from '../values/shape-trie.ts';
 import type { ShapeWriter } from './shape-code.ts';
 
@@ -42,6 +45,31 @@ export class RepeatedShapes {
   /** Counts the objects without a shape. It wraps around. */
   private objects = 0;
   private size = 0;
+  declare private readonly inspector: ValueInspector;
+  private classes: HiddenClasses | undefined = undefined;
+  private listings = 0;
+
+  constructor(inspector: ValueInspector) {
+    this.inspector = inspector;
+  }
+
+  /**
+   * Counts the keys of a plain object, if `for...in` is an exact and fast way to read it. Otherwise returns 0. That loop
+   * allocates no list, but is slow for a hash table, and also visits inherited keys after the object's own.
+   */
+  countKeys(value: object): number {
+    if (this.listings < LISTINGS_PER_MODEL && ++this.listings === LISTINGS_PER_MODEL)
+      this.classes = this.inspector.hiddenClasses?.();
+    if (this.classes?.isDescribed(value) !== true) return 0;
+    let count = 0;
+    for (const key in value) {
+      // V8 removes this form of the check from the loop if the object inherits nothing.
+      // biome-ignore lint/suspicious/noPrototypeBuiltins: `Object.hasOwn` stays a call.
+      if (!Object.prototype.hasOwnProperty.call(value, key)) return 0;
+      count++;
+    }
+    return count;
+  }
 
   /** Counts a use of these keys, and returns their shape if they have one. */
   find(keys: readonly string[]): Shape<ShapeWriter> | undefined {

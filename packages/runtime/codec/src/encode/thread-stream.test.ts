@@ -39,6 +39,13 @@ function threadStream() {
   return { encoder, decoder, decode, send: (value: unknown) => decode(encoder.encode(value)) };
 }
 
+/** A stream that has carried so many objects without a shape that it no longer looks for the shapes of most. */
+function irregularStream(): ReturnType<typeof threadStream> {
+  const stream = threadStream();
+  stream.send({ rows: list(1_500, (n) => ({ [`key${n % 90}`]: n, [`other${n % 17}`]: n })) });
+  return stream;
+}
+
 function sendPortably(value: unknown): unknown {
   const frame = new Encoder({ inspector, references }).encode(value);
   return new Decoder({ references }).decode(frame, 0, frame.length);
@@ -97,9 +104,10 @@ test('values arrive or are rejected as in the portable encoding, whatever the st
   });
   const target = new Uint8Array(new SharedArrayBuffer(1_000));
   fc.assert(
-    fc.property(fc.array(event, { minLength: 6, maxLength: 12 }), (events) => {
-      const { encoder, decoder, send } = threadStream();
-      for (const { value, times, before, room } of events) {
+    fc.property(fc.array(event, { minLength: 6, maxLength: 12 }), fc.boolean(), (events, isIrregular) => {
+      const { encoder, decoder, send } = isIrregular ? irregularStream() : threadStream();
+      for (const { value: inner, times, before, room } of events) {
+        const value = isIrregular ? { [`key${room}`]: inner } : inner;
         const expected = outcome(sendPortably, value);
         const sendInRoom = (): unknown => {
           const start = room % 7;
@@ -138,21 +146,45 @@ test('a getter arrives as a value that it returned, and toJSON is an ordinary pr
   }
 });
 
-test('a getter that throws or deletes a later property is rejected', () => {
-  const { send } = threadStream();
-  const throwing = {
-    get broken() {
-      throw new Error('broken');
-    },
-  };
-  const deleting = {
-    get first() {
-      return Reflect.deleteProperty(this, 'second');
-    },
-    second: 2,
-  };
-  expect(outcome(send, [{ throwing }])).toEqual(outcome(sendPortably, [{ throwing }]));
-  expect(() => send(deleting)).toThrow('changes while it is read');
+test.each([threadStream, irregularStream])(
+  'a getter that throws or deletes a later property is rejected (%#)',
+  (open) => {
+    const { send } = open();
+    const throwing = {
+      get broken() {
+        throw new Error('broken');
+      },
+    };
+    const deleting = () =>
+      Object.defineProperties(
+        {},
+        {
+          first: {
+            enumerable: true,
+            get(this: object) {
+              return Reflect.deleteProperty(this, 'second');
+            },
+          },
+          second: { enumerable: true, configurable: true, value: 2 },
+        },
+      );
+    for (let time = 0; time < 4; time++) {
+      expect(outcome(send, { throwing })).toEqual(outcome(sendPortably, { throwing }));
+      expect(() => send({ inner: deleting() })).toThrow('changes while it is read');
+      expect(() => send({ inner: { field: 1, [Symbol('key')]: 2 } })).toThrow('symbol key');
+    }
+  },
+);
+
+test('a property that was added to Object.prototype is not sent', () => {
+  const { send } = irregularStream();
+  const value = { rows: list(30, (n) => ({ [`key${n}`]: n })) };
+  Reflect.set(Object.prototype, 'added', 1);
+  try {
+    expect(JSON.stringify(send(value))).toBe(JSON.stringify(value));
+  } finally {
+    Reflect.deleteProperty(Object.prototype, 'added');
+  }
 });
 
 test('keys arrive while the table of keys fills up and starts again, and its ids wrap around', () => {
@@ -189,7 +221,7 @@ test('rare shapes leave the table of shapes to frequent ones', () => {
   const { encoder, send } = threadStream();
   for (let time = 0; time < 3; time++) send(list(2_000, (n) => ({ [`key${n}`]: n })));
   const message = { first: 1, second: 2 };
-  for (let time = 0; time < 3 * BURST_USES; time++) send(message);
+  for (let time = 0; time < 40 * BURST_USES; time++) send(message);
   // The shape's id and two small integers.
   expect(encoder.encode(message)).toHaveLength(3);
 });

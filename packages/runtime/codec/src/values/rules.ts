@@ -98,11 +98,16 @@ export class ValueRules {
 
   /** Returns a plain object's enumerable keys in order. @throws Refusal */
   plainKeys(value: object): string[] {
-    const symbols = getOwnPropertySymbols(value);
-    if (symbols.length !== 0) checkSymbols(value, symbols);
+    this.noSymbolKeys(value);
     const names = keysOf(value);
     if (names.length === 0 && !this.builtins.isBare(value, Kind.Plain)) checkEmpty(value);
     return names;
+  }
+
+  /** Checks a plain object for symbol keys. @throws Refusal */
+  noSymbolKeys(value: object): void {
+    const symbols = getOwnPropertySymbols(value);
+    if (symbols.length !== 0) checkSymbols(value, symbols);
   }
 
   /** Returns whether an array has no holes. @throws Refusal if it has properties other than its elements. */
