@@ -16,7 +16,7 @@ const Adder = defineActor({ url: 'file:///adder.ts' } as ImportMeta, 'Adder', {
 
 const [servers, name] = process.argv.slice(2) as [string, string];
 const cluster = nats({ servers, name: 'web', process: name });
-const system = await createSystem({ nodes: 'inline', logLevel: 'error', cluster });
+const system = await createSystem({ defaults: 'recommended', nodes: 'inline', logLevel: 'error', cluster });
 await system.spawn(Counter, undefined, { name });
 await system.spawn(Adder, undefined, { name: `${name}-adder` });
 const banned = new Set<string>();
