@@ -53,17 +53,32 @@ export async function whenHealthy(world: World, processes: readonly string[]): P
   return await untilHealthy(world, processes);
 }
 
-/** Returns the first process that reports no problem. No fault may prevent that. */
-export async function untilHealthy(world: World, processes: readonly string[]): Promise<string> {
+/**
+ * Returns the first process that reports no problem. No fault may prevent that.
+ *
+ * @param asksAll whether each poll asks every process, and not a random one
+ */
+export async function untilHealthy(world: World, processes: readonly string[], asksAll = false): Promise<string> {
   // A report costs more than a second of idle time, so a long wait is polled less often.
   for (const since = world.now; ; await world.sleep(Math.max(POLL_TICKS, (world.now - since) >> 3))) {
-    const process = world.pick('reporting process', processes);
-    const { isHealthy, reasons } = await healthOf(world, process);
+    const asked = asksAll ? processes : [world.pick('reporting process', processes)];
+    const { process, isHealthy, reasons } = await bestReport(world, asked);
     if (isHealthy) return process;
     if (world.observed.hasAllDisks === true && DATA_LOSS.test(reasons))
       world.observed.wrongHealth ??= `no disk was lost, but '${process}' reports: ${reasons}`;
     if (world.now - since > RECOVERY_TICKS) world.observed.wrongHealth ??= `'${process}' stays unhealthy: ${reasons}`;
   }
+}
+
+/** Resolves with the first healthy report without waiting for the others, or else with the last one. */
+function bestReport(world: World, processes: readonly string[]): Promise<Report & { readonly process: string }> {
+  return new Promise((resolve, reject) => {
+    let left = processes.length;
+    for (const process of processes)
+      healthOf(world, process).then((report) => {
+        if (--left === 0 || report.isHealthy) resolve({ ...report, process });
+      }, reject);
+  });
 }
 
 export async function whenAllHealthy(world: World, processes = world.processes): Promise<void> {
