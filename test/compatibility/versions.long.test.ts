@@ -48,15 +48,21 @@ it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
 
     const rootOf = (name: string): string => (name < 'c' ? ROOT : release.path);
     // The founders differ, so the group starts at version 1.
-    await Promise.all(processes.map((name) => deploy(name, rootOf(name), name === 'd' ? 1 : 2)));
+    await Promise.all(processes.map((name) => deploy(name, rootOf(name), name < 'c' ? 2 : 1)));
     expect(await call('a', ['add'])).toEqual(onAllEngines(1));
     expect(await call('d', ['add'])).toEqual(onAllEngines(2));
-    await deploy('d', release.path, 2);
-    const upgrade = async () => expect(await call('a', ['upgrade', []])).toEqual(onAllEngines(2));
-    await vi.waitFor(upgrade, { timeout: 120_000, interval: 1_000 });
-    expect(await call('d', ['add'])).toEqual(onAllEngines(112));
+    for (const name of 'cd') await deploy(name, release.path, 2);
+    const untilAtTwo = (...command: unknown[]) =>
+      vi.waitFor(async () => expect(await call('a', command)).toEqual(onAllEngines(2)), {
+        timeout: 120_000,
+        interval: 1_000,
+      });
+    await untilAtTwo('rehearse');
+    expect(await call('d', ['add'])).toEqual(onAllEngines(3));
+    await untilAtTwo('upgrade', []);
+    expect(await call('d', ['add'])).toEqual(onAllEngines(113));
     await deploy('d', ROOT, 2);
-    expect(await call('d', ['add'])).toEqual(onAllEngines(122));
+    expect(await call('d', ['add'])).toEqual(onAllEngines(123));
     expect(log).not.toMatch(/deterministic|differs|other results/);
   },
 );
