@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { isDeepStrictEqual } from 'node:util';
 import { BroadcastChannel, threadId } from 'node:worker_threads';
 import { type CreateOptions, defineTask, move } from 'troupe';
 import { describe, expect, it } from 'vitest';
@@ -123,6 +124,17 @@ for (const [name, options, node] of hosts) {
     it('can return large results, whose bytes are not inspected individually', async () => {
       await using run = await running(options);
       expect((await run.system.compute(zeros, 30_000_000)).length).toBe(30_000_000);
+    });
+
+    it('keep their values apart, at sizes around every threshold', async () => {
+      await using run = await running({ ...options, askTimeout: 60_000 });
+      const actor = await orderer(run.system);
+      const sizes = [0, 100, 1_200, 16_384, 31_000, 262_100, 262_200, 524_200, 524_400, 1_100_000, 1_600_000];
+      const texts = sizes.flatMap((length) => ['a', 'b', 'c'].map((letter) => letter.repeat(length)));
+      const values = texts.flatMap((text) => [{ text }, { bytes: Buffer.from(text) }]);
+      const echoes = await Promise.all(values.map((value) => run.system.compute(echoOrExit, value)));
+      expect(echoes.map((echo, index) => isDeepStrictEqual(echo, values[index]))).not.toContain(false);
+      expect(await actor.ask.hashAll(texts)).toEqual(texts.map(sha));
     });
 
     it('fail when the system stops', async () => {

@@ -34,12 +34,19 @@ export class FrameBuffers {
     return buffer === this.kept;
   }
 
-  /** @param mayBeView Whether the frame may be a view of a buffer that it fills more than half of. That saves a copy. */
-  finish(buffer: Uint8Array, end: number, mayBeView: boolean): Uint8Array {
+  /** Whether the next frame overwrites this one. */
+  lends(frame: Uint8Array): boolean {
+    return frame.buffer === this.kept.buffer;
+  }
+
+  /**
+   * @param mayBeView Whether the frame may be a view of a buffer that it fills more than half of. That saves a copy.
+   * @param mayLend Whether the frame may be a view of the reused buffer.
+   */
+  finish(buffer: Uint8Array, end: number, mayBeView: boolean, mayLend: boolean): Uint8Array {
     this.recent = Math.max(end, Math.floor(this.recent / 2));
-    return mayBeView && buffer !== this.kept && 2 * end > buffer.length
-      ? buffer.subarray(0, end)
-      : buffer.slice(0, end);
+    const isView = buffer === this.kept ? mayLend : mayBeView && 2 * end > buffer.length;
+    return isView ? buffer.subarray(0, end) : buffer.slice(0, end);
   }
 
   private atLeast(wanted: number): Uint8Array {

@@ -139,7 +139,8 @@ export class Batch {
       this.wasRecalled = true;
       this.owner.queue.putBack(this.tasks.splice(allowed));
     }
-    while (this.ended < memory.finished) this.deliver({ bytes: memory.resultOf(this.ended), moved: NONE });
+    while (this.ended < memory.finished)
+      this.deliver({ bytes: memory.resultOf(this.ended), moved: NONE, isBorrowed: true });
   }
 
   private deliver(result: WorkBytes): void {

@@ -89,6 +89,21 @@ it.each([1, 1_200, 20_000])('sends quick tasks of %i bytes in batches', async (s
   expect(counts.batches).toBeLessThan(60);
 });
 
+it('keeps the borrowed input of each task until it runs', async () => {
+  const { pool } = poolOf({ threads: 2 });
+  const lent = new Uint8Array(70_000);
+  const inputOf = (id: number): Uint8Array => lent.fill(id).subarray(0, 1 + ((id * 7_919) % 2 ** (id % 17)));
+  const echo = (id: number): Promise<boolean> =>
+    new Promise((resolve, reject) => {
+      const order = { url: 'a', name: 'task', bytes: inputOf(id), moved: [], isBorrowed: true };
+      pool.start(order, { resolve: ({ bytes }) => resolve(Buffer.compare(bytes, inputOf(id)) === 0), reject });
+    });
+  const callers = range(10).map(async (caller) => {
+    for (const round of range(25)) expect(await echo(10 * round + caller)).toBe(true);
+  });
+  await Promise.all(callers);
+});
+
 it('does not keep other tasks behind one that never ends', async () => {
   const { submit } = poolOf({ threads: 2 }, { run: async (id) => (id === 100 ? await never() : Uint8Array.of(id)) });
   const results = range(250).map((id) => submit(id));

@@ -8,11 +8,10 @@
 
 import { performance } from 'node:perf_hooks';
 import type { Milliseconds } from '@troupe/actors';
+import { POLL_MAX, Polling } from './polling.ts';
 
 /** How long a thread waits for the next batch. Its timers can be late by this much. */
 const LINGER: Milliseconds = 1;
-/** The longest wait that is spent polling. Waking a sleeping thread takes about a third of this. */
-export const POLL_MAX: Milliseconds = 0.1;
 
 /** Word indexes. */
 const STATE = 0;
@@ -29,8 +28,7 @@ const POSTED = 3;
 export class Handoff {
   readonly buffer: SharedArrayBuffer;
   private readonly words: Int32Array<SharedArrayBuffer>;
-  /** On the thread: whether its last wait was short enough for polling. */
-  private wasQuick = true;
+  private readonly polling = new Polling();
 
   constructor(buffer: SharedArrayBuffer = new SharedArrayBuffer(16)) {
     this.buffer = buffer;
@@ -80,13 +78,15 @@ export class Handoff {
   /** On the thread: ends a batch, and blocks briefly. @returns the function of the next batch, if one was handed over */
   next(): number | undefined {
     const { words } = this;
-    const polls = this.wasQuick && words[MAY_POLL] === 1;
+    const polls = words[MAY_POLL] === 1 && this.polling.isWorthTrying();
     Atomics.store(words, STATE, LINGERING);
     Atomics.notify(words, STATE);
-    const start = performance.now();
-    if (polls) while (Atomics.load(words, STATE) === LINGERING && performance.now() - start < POLL_MAX);
+    if (polls) {
+      const end = performance.now() + POLL_MAX;
+      while (Atomics.load(words, STATE) === LINGERING && performance.now() < end);
+      this.polling.onEnded(Atomics.load(words, STATE) !== LINGERING);
+    }
     Atomics.wait(words, STATE, LINGERING, LINGER);
-    this.wasQuick = performance.now() - start < POLL_MAX;
     return Atomics.compareExchange(words, STATE, LINGERING, ASLEEP) === HANDED ? words[FUNCTION] : undefined;
   }
 }

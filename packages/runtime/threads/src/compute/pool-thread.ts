@@ -9,15 +9,23 @@ import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import type { ResourceLimits } from 'node:worker_threads';
 import type { Milliseconds, WorkBytes } from '@troupe/actors';
 import type { Piscina } from 'piscina';
+import { countReceived } from '../runtime/buffer-collector.ts';
 import { keepGenericWrappers } from '../runtime/generic-wrappers.ts';
 import { isCommonJs } from '../runtime/import-module.ts';
 import { BatchMemory } from './batch-memory.ts';
-import { Handoff, POLL_MAX } from './handoff.ts';
+import { Handoff } from './handoff.ts';
 import type { LateErrorReport } from './late-errors.ts';
+import { POLL_MAX, Polling } from './polling.ts';
 import { Hang } from './pool-errors.ts';
 import { sharedNow } from './shared-clock.ts';
 import type { TaskModule } from './task-queue.ts';
-import type { PostedInput, TaskFunction, ThreadReply, ThreadRequest } from './thread-request.ts';
+import {
+  type PostedInput,
+  postedBytes,
+  type TaskFunction,
+  type ThreadReply,
+  type ThreadRequest,
+} from './thread-request.ts';
 
 const ENTRY = isCommonJs
   ? new URL('./compute-task.ts', import.meta.url)
@@ -65,9 +73,9 @@ export class PoolThread {
   private readonly functions = new Set<number>();
   private piscina: Piscina<ThreadRequest, ThreadReply> | undefined = undefined;
   private loadTimer: NodeJS.Timeout | undefined = undefined;
-  private postedAt: Milliseconds = 0;
+  private readonly polling = new Polling();
+  /** 0 unless the main thread is polling for the end of the batch. */
   private pollUntil: Milliseconds = 0;
-  private wasQuick = false;
   private isPolling = false;
   private isWaiting = false;
 
@@ -137,14 +145,13 @@ export class PoolThread {
    */
   run(task: TaskFunction, input: PostedInput | undefined, mayPoll: boolean, now: Milliseconds): void {
     this.isRunning = true;
-    this.postedAt = now;
     const isKnown = input === undefined && this.functions.has(task.id);
     if (!this.handoff.offer(isKnown ? task.id : undefined, mayPoll)) {
       this.functions.add(task.id);
       const transferList = input?.moved.filter(isArrayBuffer) ?? [];
       this.piscina!.run({ op: 'run', ...task, input }, { transferList }).then(this.onReply, this.fail);
     }
-    this.pollUntil = mayPoll && this.wasQuick ? now + POLL_MAX : 0;
+    this.pollUntil = mayPoll && input === undefined && this.polling.isWorthTrying() ? now + POLL_MAX : 0;
     this.watch();
   }
 
@@ -196,13 +203,19 @@ export class PoolThread {
   /** Waits for the end of the batch. piscina keeps the process alive meanwhile, because its request is still open. */
   private watch(): void {
     if (this.isPolling) return;
-    if (this.pollUntil > 0 && sharedNow() < this.pollUntil) {
+    if (this.pollUntil > 0 && sharedNow() > this.pollUntil) this.endPolling(false);
+    if (this.pollUntil > 0) {
       this.isPolling = true;
       setImmediate(this.onPoll);
     } else if (!this.isWaiting) {
       this.isWaiting = true;
       void this.handoff.whenNotified().then(this.onNotified);
     }
+  }
+
+  private endPolling(hasSucceeded: boolean): void {
+    this.pollUntil = 0;
+    this.polling.onEnded(hasSucceeded);
   }
 
   private readonly onPoll = (): void => {
@@ -216,8 +229,9 @@ export class PoolThread {
   };
 
   private readonly onReply = (result: ThreadReply): void => {
-    if (result === undefined) this.check();
-    else if (!this.isEnded) this.finish(result);
+    if (result === undefined) return this.check();
+    countReceived(postedBytes(result));
+    if (!this.isEnded) this.finish(result);
   };
 
   private check(): void {
@@ -230,7 +244,7 @@ export class PoolThread {
     const { claimed } = this.memory;
     this.isRunning = false;
     this.idleSince = claimed === 0 ? sharedNow() : this.memory.endOf(claimed - 1);
-    this.wasQuick = this.idleSince - this.postedAt < POLL_MAX;
+    if (this.pollUntil > 0) this.endPolling(true);
     this.owner.onBatchDone(this, result);
   }
 }

@@ -5,6 +5,7 @@ import type { WorkListener } from '@troupe/actors/host';
 import { Queue } from '@troupe/actors/internal';
 import { Backoff } from './backoff.ts';
 import { BATCH_INPUT_BYTES_MAX } from './batch-memory.ts';
+import { InputBuffers } from './input-buffers.ts';
 import { sharedNow } from './shared-clock.ts';
 import type { TaskFunction } from './thread-request.ts';
 
@@ -20,7 +21,7 @@ export interface Task {
   readonly hangTimeout: Milliseconds;
   readonly bytes: number;
   readonly listener: WorkListener;
-  /** Undefined once the task has settled. */
+  /** Undefined once the task has settled. Its bytes may then be overwritten. */
   order: WorkOrder | undefined;
   /** Undefined while the task is waiting. */
   batch: { cancel(task: Task): void } | undefined;
@@ -61,6 +62,7 @@ export class TaskQueue {
   /** The number of tasks that are in no batch. */
   waiting = 0;
   private readonly modules = new Map<string, TaskModule>();
+  private readonly inputs = new InputBuffers();
   private functionCount = 0;
   private serial = 0;
 
@@ -79,7 +81,7 @@ export class TaskQueue {
       hangTimeout,
       bytes,
       listener,
-      order,
+      order: order.isBorrowed ? { ...order, bytes: this.inputs.copy(order.bytes) } : order,
       batch: undefined,
       threadsLost: 0,
     };
@@ -134,6 +136,7 @@ export class TaskQueue {
     const { order } = task;
     if (order === undefined) return undefined;
     task.order = undefined;
+    if (order.isBorrowed) this.inputs.release(order.bytes);
     this.unsettled--;
     this.bytes -= task.bytes;
     if (task.batch === undefined) this.countWaiting(task.module, -1);

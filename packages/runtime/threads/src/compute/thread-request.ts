@@ -23,3 +23,7 @@ export type ThreadRequest =
   | ({ readonly op: 'run'; readonly input: PostedInput | undefined } & TaskFunction);
 
 export type ThreadReply = WorkBytes | undefined;
+
+/** Returns the size of the buffers in a message. */
+export const postedBytes = ({ bytes, moved }: PostedInput): number =>
+  moved.reduce((sum, { byteLength }) => sum + byteLength, bytes?.length ?? 0);

@@ -16,6 +16,11 @@ const FRAME_BYTES_MAX = BYTES_PER_COLLECTION / 2;
 let bytesLeft = BYTES_BEFORE_FIRST;
 let collect: Collect | undefined;
 
+/** Skips the allowance for light use. Call it on a thread whose start has changed V8 flags anyway. */
+export function collectFromStart(): void {
+  bytesLeft = BYTES_PER_COLLECTION;
+}
+
 /** Counts a large frame that this thread has received, and collects the buffers of earlier ones when that is due. */
 export function countReceived(bytes: number): void {
   if (bytes > FRAME_BYTES_MAX) return;
