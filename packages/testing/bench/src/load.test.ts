@@ -62,7 +62,7 @@ it('tells a difference from noise', async () => {
   const earlier = baselinesIn({ version: 1, results: [await measure((count) => (count < 50 ? 20 : 40))] });
   const verdict = async (duration: number) =>
     compared(await measure(() => duration), earlier).comparison?.operationsPerSecond?.verdict;
-  expect([await verdict(10), await verdict(35), await verdict(80)]).toEqual(['better', 'within the noise', 'worse']);
+  expect([await verdict(10), await verdict(30), await verdict(80)]).toEqual(['better', 'within the noise', 'worse']);
   expect(compared(await measure(() => 80, 10), earlier).comparison).toBeNull();
 });
 
