@@ -29,7 +29,7 @@ export interface MemberVersionStatus {
 export interface VersionStatus {
   /** The version that the group runs, or null if no member can tell. */
   readonly running: number | null;
-  /** The oldest version that any store needs, or null if a member has not answered. Earlier versions can be deleted. */
+  /** The oldest version that any store needs, or null if a member has no state or has not answered. Earlier versions can be deleted. */
   readonly oldestNeeded: number | null;
   /** Each member's own report, or the error from asking it. */
   readonly members: ReadonlyMap<string, MemberVersionStatus | Error>;
@@ -174,6 +174,8 @@ export class GroupVersions implements Upgradable {
   #statusOf(reports: Reports): VersionStatus {
     const answers = answersIn(reports);
     const needed = answers.flatMap(({ oldestNeeded }) => oldestNeeded ?? []);
+    // A member without a state may still receive a snapshot from before the last switch.
+    const isComplete = needed.length + answers.filter(({ isWitness }) => isWitness).length === reports.size;
     const members = Array.from(reports, ([id, report]): [string, MemberVersionStatus | Error] => {
       if (report instanceof Error) return [id, report];
       const { running, oldest, latest, oldestNeeded } = report;
@@ -181,7 +183,7 @@ export class GroupVersions implements Upgradable {
     });
     return {
       running: this.#survey.running ?? null,
-      oldestNeeded: answers.length === reports.size && needed.length > 0 ? Math.min(...needed) : null,
+      oldestNeeded: isComplete && needed.length > 0 ? Math.min(...needed) : null,
       members: new Map(members),
     };
   }
