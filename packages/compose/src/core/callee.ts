@@ -64,10 +64,9 @@ export function onCalls(step: Step, from: NodeId, message: Calls): void {
       ? session.replies.get(sequence)
       : run(program.handlers, state, call, context);
     if (reply === undefined) {
-      reply = runWrite(program.writes, state, call, context);
+      reply = runWrite(program.writes, state, call, context, replies);
       session.replies.set(sequence, reply);
       written.push(call);
-      replies.push(reply);
       if (state.conditions !== undefined) testConditions(step, state.conditions, (met ??= []));
     }
     if (reacts && 'value' in reply) reacting?.add(call, reply.value);
@@ -142,11 +141,8 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   for (const { from, incarnation, oldest, calls, results } of record.writes) {
     const session = sessionOf(stored.sessions, from, incarnation);
     const context = { self: stored.self, nodes: [...stored.nodes], from };
-    const replies = calls.map((call) => {
-      const reply = runWrite(writes, stored, call, context);
-      session.replies.set(call.sequence, reply);
-      return reply;
-    });
+    const replies: HandlerReply[] = [];
+    for (const call of calls) session.replies.set(call.sequence, runWrite(writes, stored, call, context, replies));
     // The results after a replay that differed rest on the wrong state, so the previous code need not repeat them.
     if (results !== undefined && record.reported === undefined && results !== checksumOfResults(replies))
       stored.difference ??= { index: record.index };

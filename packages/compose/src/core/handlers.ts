@@ -1,6 +1,7 @@
 /** Tables of handlers: their types, their validation, and running one on a state. */
 import { type Answered, preview, TroupeError } from '@troupe/protocol';
 import { copyValue } from '@troupe/protocol/internal';
+import { plainCopy } from '@troupe/state-machine';
 import { afterWrite, copy, failed, type HandlerReply } from './outcome.ts';
 import { encode } from './table/values.ts';
 
@@ -120,11 +121,17 @@ export function guarded(data: unknown): Guarded {
 export type AnyTable = Readonly<Record<string, (state: unknown, payload: unknown, context?: unknown) => unknown>>;
 
 /** Runs a handler on a copy of its payload, and returns a copy of its result. */
-export function run(table: AnyTable, { data }: Guarded, call: HandlerRequest, context?: unknown): HandlerReply {
+export function run(
+  table: AnyTable,
+  { data }: Guarded,
+  call: HandlerRequest,
+  context?: unknown,
+  copyResult: (result: unknown) => unknown = copy,
+): HandlerReply {
   const { handler, payload } = call;
   try {
     if (!has(table, handler)) throw unknownHandler(handler, table);
-    return { value: copy(table[handler]?.(data, copy(payload), context)) };
+    return { value: copyResult(table[handler]?.(data, copy(payload), context)) };
   } catch (error) {
     return failed(error, handler);
   }
@@ -133,10 +140,31 @@ export function run(table: AnyTable, { data }: Guarded, call: HandlerRequest, co
 /**
  * Runs a handler that changes the state.
  *
+ * @param checked receives the reply that the record's checksum covers. That is a plain copy of the result, even if the
+ * caller gets an error for a part that the copy drops. The logs of every release then replay with the same checksums.
  * @throws TROUPE_UNKNOWN_HANDLER, because a member that skipped a stored call would diverge
  */
-export function runWrite(table: AnyTable, state: Guarded, call: HandlerRequest, context?: unknown): HandlerReply {
+export function runWrite(
+  table: AnyTable,
+  state: Guarded,
+  call: HandlerRequest,
+  context: unknown,
+  checked: HandlerReply[],
+): HandlerReply {
   const { handler } = call;
   if (!has(table, handler)) throw unknownHandler(handler, table);
-  return afterWrite(run(table, state, call, context));
+  let result: { readonly value: unknown } | undefined;
+  const reply = run(table, state, call, context, (value) => copy((result = { value }).value));
+  const plain = 'error' in reply && result !== undefined ? plainCopyOrNull(result.value) : null;
+  checked.push(plain === null ? reply : { value: plain.copy });
+  return afterWrite(reply);
+}
+
+function plainCopyOrNull(value: unknown): ReturnType<typeof plainCopy> {
+  try {
+    return plainCopy(value);
+  } catch {
+    // A getter has thrown.
+    return null;
+  }
 }
