@@ -227,7 +227,7 @@ export class CoreMember<S extends GroupShape> {
     try {
       this.run(durable).begin(this.state.start.options.nodes, wasHere || durable !== undefined);
     } catch (error) {
-      if (!isTroupeError(error, 'TROUPE_CORE_OPTIONS')) throw asFailure(error);
+      if (!isTroupeError(error, 'TROUPE_CORE_OPTIONS')) return this.failWith(asFailure(error));
       this.reject(error, 'a group member cannot start: its core rejected the options');
     }
   }
