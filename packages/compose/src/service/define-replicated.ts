@@ -91,19 +91,20 @@ export function defineReplicated<S extends HandlerShape, R extends Replication>(
   // The three protocols have the same form, so Raft's types serve for all.
   const { define, start, attach } = PROTOCOLS[replication as 'raft'];
   const machine = define(meta, name, machineOf(table, version), tuning as object);
+  const isPbft = replication === 'pbft';
   const service: Services<HandlerShape>['raft'] = {
     name,
     async start(owner, options) {
       mustBeObject(`the options of ${name}.start`, options);
       const storage = createdOnFirstUse(options.storage, true);
       const handle = await start(owner, { ...options, storage, machine });
-      return tableClient(clientHost(owner), table, handle);
+      return tableClient(clientHost(owner), table, handle, isPbft);
     },
     async attach(owner, options = {}) {
       mustBeObject(`the options of ${name}.attach`, options);
       const handle = await attach(owner, { ...options, machine });
-      return tableClient(clientHost(owner), table, handle);
+      return tableClient(clientHost(owner), table, handle, isPbft);
     },
   };
-  return Object.defineProperty(service, IS_BYZANTINE, { value: replication === 'pbft' }) as never;
+  return Object.defineProperty(service, IS_BYZANTINE, { value: isPbft }) as never;
 }

@@ -2,6 +2,7 @@ import { atOnce, restoreInTurns, snapshotInTurns } from '@troupe/state-machine';
 import { hooksOf } from '@troupe/state-machine/internal';
 import { expect, it } from 'vitest';
 import { replicated, tableOf } from '../core/replicated.ts';
+import { unpackReply } from '../core/table/calls.ts';
 import type { TableContext } from '../core/table/table-context.ts';
 import { machineOf } from './machine.ts';
 
@@ -107,4 +108,17 @@ it('gives an optional third parameter its default in a call of release 0.4, and 
   expect([apply('close'), apply('timeOf')]).toEqual([{ value: 'string' }, { value: 70 }]);
   // A call without a stamp that follows one of format 2 comes from `handle.propose` in release 0.5.
   for (const stamp of [{ format: 1 }, { format: 2 }, {}]) expect(apply('close', stamp)).toEqual({ value: 'object' });
+});
+
+it('gives the reply of release 0.7 on PBFT, until a call reports that no replica runs it', () => {
+  const row = { id: 1 };
+  const machine = machineWith(() => ({}), { twice: () => [row, row] });
+  const apply = (stamp: object, at: object) =>
+    machine.apply(machine.create(), { handler: 'twice', payload: null, format: 2, ...stamp }, at as never);
+  expect(apply({}, { sender: 'ann' })).toEqual({ value: [row, row] });
+  for (const reply of [apply({ keepsGraph: true }, { sender: 'ann' }), apply({}, {})]) {
+    const { value } = unpackReply(reply) as { value: unknown[] };
+    expect(value).toEqual([row, row]);
+    expect(value[0]).toBe(value[1]);
+  }
 });
