@@ -1,4 +1,4 @@
-export type { Decree, PaxosDurable, PaxosRecord, Slot } from './core/multi/log.ts';
+export type { Decree, Membership, PaxosDurable, PaxosRecord, Slot } from './core/multi/log.ts';
 export type {
   PaxosCommand,
   PaxosIndication,

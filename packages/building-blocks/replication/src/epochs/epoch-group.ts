@@ -24,6 +24,7 @@ import type { Epoch, EpochProtocol, LocalMembers, Standing } from './epoch-proto
 /** How long a member that the latest change has replaced may take to begin another replacement. @units milliseconds */
 const REPLACEMENT_GRACE = 3_000;
 
+/** The member changes of one handle. */
 export class EpochGroup<E extends Epoch> implements MemberGroup {
   readonly name: string;
   readonly otherMachine: ErrorCode;

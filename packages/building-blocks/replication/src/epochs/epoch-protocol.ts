@@ -3,6 +3,7 @@ import type { ErrorCode, NodeId } from '@troupe/protocol';
 import { createError, type RequestOptions } from '@troupe/service-kit';
 import type { MemberLauncher } from '@troupe/service-kit/internal';
 
+/** The members between two changes. The founders are those of epoch 0. */
 export interface Epoch {
   readonly epoch: number;
   readonly nodes: readonly NodeId[];
@@ -38,6 +39,7 @@ export interface Rekeying {
   joinedIn(member: NodeId): number;
 }
 
+/** The steps of a member change that differ between the protocols. */
 export interface EpochProtocol<E extends Epoch> {
   /** Whether the processes do not trust each other, so that each gives only the consent of its own member. */
   readonly isByzantine: boolean;
@@ -71,5 +73,6 @@ export interface EpochProtocol<E extends Epoch> {
   ): Promise<string | undefined>;
 }
 
+/** Returns the error for a group that cannot change its members. */
 export const unsupportedChange = (name: string, why: string, advice: string): Error =>
   createError('TROUPE_SERVICE_UNSUPPORTED', `Cannot change the members of '${name}': ${why}. ${advice}`, { name });

@@ -1,5 +1,6 @@
 /** Exports for the command line, simulations and tests. They may change in any release. */
 
+export { encodeMembers } from '../core/membership.ts';
 export { Connection } from './connection.ts';
 export { cryptographyOf } from './cryptography.ts';
 export { deriveKeys } from './keys.ts';
