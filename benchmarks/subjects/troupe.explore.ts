@@ -1,5 +1,5 @@
 /** The explorer on two-phase commit: the published specification, and Troupe's own core. */
-import { twoPhaseCommitSimulation } from 'troupe/commit';
+import twoPhaseCommitSimulation from '@troupe/test/two-phase-commit';
 import { type ExplorationReport, explore, exploreModel, twoPhase } from 'troupe/sim';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { RESOURCE_MANAGERS } from '../workloads/sim.ts';

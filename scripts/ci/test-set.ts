@@ -5,7 +5,7 @@ import { listTests, type Tier } from '../test/tiers.ts';
 /** Other steps of CI, or faster tests, cover the same features. */
 const LEFT_OUT = [
   // Long runs of seeds. CI runs `troupe sim` on each protocol, and one seed for each injected bug.
-  '{packages/tools/simulations,packages/*/*/src/sim,packages/more-protocols/broadcast}/**/*.long.test.ts',
+  '{test/simulations,packages/*/*/src/sim,packages/more-protocols/broadcast}/**/*.long.test.ts',
   'packages/testing/sim/src/{world,explore,actors/guarantees}/**/*.long.test.ts',
   'packages/tools/cli/src/explore.long.test.ts',
   'examples/*/{simulation,main}.long.test.ts',

@@ -31,8 +31,8 @@ const OWN_PROCESS = [
   'test/sim/{sim-test,processes/tickets}.test.ts',
   'test/threads/documents.test.ts',
   // They mutate the services' modules as these load.
-  'packages/applications/{entity,queue,workflow,durable}/src/sim/{entity,queue,workflow,durable}.test.ts',
-  'packages/tools/simulations/src/rollout/rollout.test.ts',
+  'test/simulations/{entity,queue,workflow,durable}/{entity,queue,workflow,durable}.test.ts',
+  'test/simulations/rollout/rollout.test.ts',
   // They load libraries that keep timers and connections between calls.
   'examples/webhooks/*.test.ts',
   'test/sim/node/*.test.ts',

@@ -1,6 +1,6 @@
 /** The procedures of the guide, and a slow link, in simulated processes. */
 import { deriveKeys, describeBackup, openAnyBackup } from '@troupe/pbft/internal';
-import { slowRelay } from '@troupe/simulations/internal';
+import { slowRelay } from '../simulations/slow-relay.ts';
 import { createSystem, type System } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import type { ProcessWorld } from 'troupe/sim';

@@ -1,8 +1,8 @@
 /** A model that consists of independent episodes in one process. Each creates a component, and uses it at random. */
 import type { System } from '@troupe/actors';
 import { createSystem } from '@troupe/threads';
-import { type Application, codeOf, type Model, type Run } from '../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../packages/tools/simulations/src/model/simulation.ts';
+import { type Application, codeOf, type Model, type Run } from './model/run.ts';
+import { type ModelSimulation, modelSimulation } from './model/simulation.ts';
 
 type Episode = (run: Run, system: System) => unknown;
 /** The kinds of episodes, and how many of each a seed runs. */

@@ -1,5 +1,5 @@
 import type { Cancel, Scheduler } from '@troupe/service-kit';
-import type { Choose } from '../../packages/tools/simulations/src/model/run.ts';
+import type { Choose } from './model/run.ts';
 
 const STEPS_PER_INSTANT_MAX = 20_000;
 

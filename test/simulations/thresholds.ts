@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { pickThresholds } from '@troupe/protocol/internal';
-import type { Run } from '../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from './model/run.ts';
 
 /**
  * Makes another half of the matching thresholds tiny, so that a few long runs cross each of them. The others get their

@@ -1,7 +1,7 @@
 /** A store on threads is started on files that are incomplete, lost, old or foreign, and with other options. */
 import type * as dht from '@troupe/dht/service';
 import { readText, writeDurably } from '@troupe/service-kit';
-import { isStrong } from '../../../packages/tools/simulations/src/model/groups/dht-keys.ts';
+import { isStrong } from '../model/groups/dht-keys.ts';
 import { FILES_MISSING, RESOLVED } from './operator.ts';
 import { NODES, onThreads, PROCESS, type ThreadOperator } from './thread-operator.ts';
 

@@ -14,8 +14,8 @@ import {
   KeyModel,
   PLAIN_KEYS,
   STRONG,
-} from '../../../packages/tools/simulations/src/model/groups/dht-keys.ts';
-import { codeOf, type Model, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+} from '../model/groups/dht-keys.ts';
+import { codeOf, type Model, type Run } from '../model/run.ts';
 import { messagesDuring, resourcesOf } from './threads.ts';
 
 export interface Host {

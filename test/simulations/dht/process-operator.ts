@@ -3,8 +3,8 @@ import type * as dht from '@troupe/dht/service';
 import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import type { Run } from '../model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { type Events, type Host, Operator, partOf, RAFT_RETRY, VOTERS_MAX } from './operator.ts';
 
 /** One more than the voters of the largest group. */

@@ -1,7 +1,7 @@
 /** An actor that runs the model's code, so that its calls have another node and session. */
 import { type Context, defineActor, type System } from '@troupe/actors';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { currentRun } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import type { Run } from '../model/run.ts';
+import { currentRun } from '../model/simulation.ts';
 
 type Task = (ctx: Context) => Promise<unknown>;
 

@@ -2,8 +2,8 @@
 import { defineResource } from '@troupe/actors';
 import type { BackgroundContext, EntityContext, PassivationReason } from '@troupe/entity';
 import { abandonBackground } from '@troupe/entity/extension';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { codeOf } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { codeOf } from '../model/run.ts';
 import { HANDOFF_TIMEOUT, type Harness, SLACK, UNAVAILABLE, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 

@@ -12,7 +12,7 @@ import {
   type Sequence,
   unpack,
 } from '@troupe/entity/internal';
-import { collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { collect } from '../model/run.ts';
 import { formatOf } from './controlled-store.ts';
 import { attempt, type Harness, SLACK, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';

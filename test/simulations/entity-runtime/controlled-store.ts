@@ -2,8 +2,8 @@
 import type { EntityChange, EntityItem, EntityStore } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import { decodeRecord, decodeValue, type EntityRecord, partIdsOf, shardOfId, unpack } from '@troupe/entity/internal';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import type { Run } from '../model/run.ts';
 
 const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys'] as const;
 const ITEM_METHODS = ['loadItems', 'listItems'] as const;

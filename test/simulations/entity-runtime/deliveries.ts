@@ -4,8 +4,8 @@
  */
 import { messageRetries } from '@troupe/entity/extension';
 import { type Delivery, routerFor, type StoreReader, shardOfId, unsentMessages } from '@troupe/entity/internal';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { collect } from '../model/run.ts';
 import { DAY, type Harness, LAZY_SAVE, SLACK, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 import { ID_EXPIRY } from './request-ids.ts';

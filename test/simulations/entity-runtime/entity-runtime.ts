@@ -1,5 +1,5 @@
 /** The simulation `model:entity-runtime`. */
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { Activations } from './activations.ts';
 import { AskCycles } from './ask-cycles.ts';
 import { BadInput } from './bad-input.ts';

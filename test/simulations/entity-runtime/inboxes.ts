@@ -1,7 +1,7 @@
 /** Fills an inbox, and lists, retries, discards and erases the messages that have failed. */
 import type { SetAsideMessage } from '@troupe/entity';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { collect } from '../model/run.ts';
 import { type Harness, SLACK, type Workload } from './harness.ts';
 import { type Code, type Payload, Programmable } from './programmable.ts';
 

@@ -1,9 +1,9 @@
 /** Deploys versions of a definition, forwards and back. Each value records its version, so each conversion can check its input. */
 import type { EntityContext, EntityItem } from '@troupe/entity';
 import { type EntityType, tryEntity } from '@troupe/entity/internal';
-import { ITEM_KEYS } from '../../../packages/tools/simulations/src/model/durable/entity-scripts.ts';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { codeOf, sortedEntries } from '../../../packages/tools/simulations/src/model/run.ts';
+import { ITEM_KEYS } from '../model/durable/entity-scripts.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { codeOf, sortedEntries } from '../model/run.ts';
 import { type Harness, LAZY_SAVE, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 

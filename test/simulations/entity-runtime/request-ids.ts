@@ -4,7 +4,7 @@ import { type AnyEntityDefinition, defineEntity, type EntityContext, type Entity
 import { encodeValue } from '@troupe/entity/extension';
 import { AFTER, type EntityRecord, pack, unpack } from '@troupe/entity/internal';
 import { runCompensation } from '@troupe/service-kit/internal';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
+import { REQUESTED } from '../model/durable/part.ts';
 import { DAY, type Harness, LAZY_SAVE, type Workload } from './harness.ts';
 
 type Kind = 'add' | 'other' | 'erase' | 'fail';

@@ -2,8 +2,8 @@
 import type { EntityContext } from '@troupe/entity';
 import { messageRetries } from '@troupe/entity/extension';
 import { TroupeError } from '@troupe/protocol';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { codeOf, collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { codeOf, collect } from '../model/run.ts';
 import { type Harness, SLACK, UNAVAILABLE, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 

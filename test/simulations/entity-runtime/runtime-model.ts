@@ -4,8 +4,8 @@
  */
 import type { EntityType } from '@troupe/entity/internal';
 import type { SimulatedProcess } from '@troupe/sim';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import type { Application, Model, Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import type { Application, Model, Run } from '../model/run.ts';
 import { Harness, type Workload } from './harness.ts';
 
 export type WorkloadClass = new (harness: Harness) => Workload;

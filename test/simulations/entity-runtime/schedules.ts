@@ -1,6 +1,6 @@
 /** Sets, replaces and cancels reminders. Each must fire on time and in order, also while other entities are slow. */
 import type { EntityContext, ReminderInfo } from '@troupe/entity';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
+import { REQUESTED } from '../model/durable/part.ts';
 import type { Harness, Workload } from './harness.ts';
 import { type Payload, Programmable } from './programmable.ts';
 

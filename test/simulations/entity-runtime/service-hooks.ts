@@ -3,7 +3,7 @@ import { defineResource } from '@troupe/actors';
 import { type BackgroundContext, type EntityContext, start } from '@troupe/entity';
 import { EntityServiceHandle, Revocable, serviceOf, startNamespace, tellReliably } from '@troupe/entity/extension';
 import { detachBackground, partOf, ShardHost, throwIfAborted } from '@troupe/entity/internal';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
+import { REQUESTED } from '../model/durable/part.ts';
 import { attempt, type Harness, SLACK, type Workload } from './harness.ts';
 import { type Code, type Payload, Programmable } from './programmable.ts';
 

@@ -4,10 +4,10 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type EntityContext, eventCursor, eventLog, followEvents, type SavedEvent } from '@troupe/entity';
-import { selectRange } from '../../../packages/tools/simulations/src/model/durable/entity-reference.ts';
-import { ITEM_KEYS, newRange } from '../../../packages/tools/simulations/src/model/durable/entity-scripts.ts';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { codeOf, collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { selectRange } from '../model/durable/entity-reference.ts';
+import { ITEM_KEYS, newRange } from '../model/durable/entity-scripts.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { codeOf, collect } from '../model/run.ts';
 import { CRASHED, type Harness, UNAVAILABLE, type Workload } from './harness.ts';
 import { Programmable } from './programmable.ts';
 

@@ -1,5 +1,5 @@
 /** Comparisons of times and outcomes, for the models of hosts. */
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 
 export const UNKNOWN = 'TROUPE_ENTITY_OUTCOME_UNKNOWN';
 export const UNAVAILABLE = 'TROUPE_ENTITY_STORE_UNAVAILABLE';

@@ -4,9 +4,9 @@ import { currentProcess } from '@troupe/actors/host';
 import { defineEntity } from '@troupe/entity';
 import { defineQueue, enqueue } from '@troupe/queue';
 import { defineWorkflow } from '@troupe/workflow';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import type { Model } from '../../../packages/tools/simulations/src/model/run.ts';
-import { currentRun } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import type { Model } from '../model/run.ts';
+import { currentRun } from '../model/simulation.ts';
 
 export const TYPES = ['Red', 'Green', 'Blue'] as const;
 export type Type = (typeof TYPES)[number];

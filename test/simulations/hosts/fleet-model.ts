@@ -2,8 +2,8 @@
 import { hashKey } from '@troupe/hash-ring';
 import { pickThresholds } from '@troupe/protocol/internal';
 import type { SimulatedProcess } from '@troupe/sim';
-import { PROGRAMMING_ERROR } from '../../../packages/tools/simulations/src/log-watch.ts';
-import type { Model, Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { PROGRAMMING_ERROR } from '../log-watch.ts';
+import type { Model, Run } from '../model/run.ts';
 import { Change } from './change.ts';
 import type { Reports } from './definitions.ts';
 import { Fleet, type Instance } from './fleet.ts';

@@ -2,7 +2,7 @@
  * Predicts where the entities of a cluster run while hosts and clients join, stop and fail, one change at a time and under
  * load. It checks which shards move and how soon, and which calls, reminders, streams and steps a change may disturb.
  */
-import { modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { modelSimulation } from '../model/simulation.ts';
 import { CLUSTER_EVENTS } from './cluster-events.ts';
 import { FleetModel } from './fleet-model.ts';
 import { NEW_CODE_EVENTS } from './new-code.ts';

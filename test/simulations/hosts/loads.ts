@@ -1,6 +1,6 @@
 /** The work that is in progress during a change: calls, reminders, streams, long handlers and steps. */
 import { followView } from '@troupe/entity';
-import { codeOf } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf } from '../model/run.ts';
 import type { Change, Load } from './change.ts';
 import { expectAmong, expectBetween, expectWithin, outcomeOf, PROMPT, STOPPED, UNKNOWN } from './checks.ts';
 import { Job } from './definitions.ts';

@@ -2,7 +2,7 @@
 import type { System } from '@troupe/actors';
 import { type DurableApp, type StartOptions, start } from '@troupe/durable';
 import type { SimulatedProcess } from '@troupe/sim';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { failureOf, UNAVAILABLE } from './checks.ts';
 import { type AnyType, Approval, Mail, RELEASES, type Reports } from './definitions.ts';
 import { refOf } from './fleet.ts';

@@ -1,8 +1,8 @@
 /** Uses a stream or a follower in a random order, and predicts when and how each read ends. */
 import { getEventListeners } from 'node:events';
 import { followView } from '@troupe/entity';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import { codeOf } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import { codeOf } from '../model/run.ts';
 import { PROMPT } from './checks.ts';
 import type { LoneHost } from './lone-host.ts';
 

@@ -1,9 +1,9 @@
 /** Predicts how one host treats calls, readers, reminders and stored data when they meet a limit, an outage or other code. */
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import { PROGRAMMING_ERROR } from '../../../packages/tools/simulations/src/log-watch.ts';
-import type { Model, Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { PROGRAMMING_ERROR } from '../log-watch.ts';
+import type { Model, Run } from '../model/run.ts';
+import { modelSimulation } from '../model/simulation.ts';
 import { CALL_OPERATIONS, overload } from './call-operations.ts';
 import { Reports } from './definitions.ts';
 import { startAndClose } from './life-cycle.ts';

@@ -1,5 +1,5 @@
 /** Saved work that is due while its entity cannot run, and stored data whose definition the host does not list. */
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
+import { REQUESTED } from '../model/durable/part.ts';
 import { expectBetween, expectWithin, outcomeOf, PROMPT, sleepUntil } from './checks.ts';
 import { Approval, Mail, RELEASES } from './definitions.ts';
 import { ALL_DEFINITIONS, type LoneHost, type Operation } from './lone-host.ts';

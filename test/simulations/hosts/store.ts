@@ -2,8 +2,8 @@
 import type { EntityStore } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import type { SimulatedProcess } from '@troupe/sim';
-import { REQUESTED } from '../../../packages/tools/simulations/src/model/durable/part.ts';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { REQUESTED } from '../model/durable/part.ts';
+import type { Run } from '../model/run.ts';
 
 const METHODS = ['claim', 'epochs', 'load', 'save', 'due', 'keys', 'loadItems', 'listItems'] as const;
 const HANG_POLL = 50;

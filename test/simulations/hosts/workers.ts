@@ -1,5 +1,5 @@
 /** Like `model:hosts`, for the workers of one process without a cluster. */
-import { modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { modelSimulation } from '../model/simulation.ts';
 import type { Fleet, Member } from './fleet.ts';
 import { FleetModel } from './fleet-model.ts';
 import { WORKER_EVENTS } from './worker-events.ts';

@@ -4,7 +4,7 @@ import type { Disk } from '@troupe/actors';
 import { TroupeError } from '@troupe/protocol';
 import { readText } from '@troupe/service-kit';
 import type { SimulatedDisk } from '@troupe/sim';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 
 type Method = Exclude<keyof Disk, 'resolve' | 'size'>;
 

@@ -4,8 +4,8 @@
  */
 import { pickThresholds } from '@troupe/protocol/internal';
 import { createSystem } from '@troupe/threads';
-import type { Application, Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import type { Application, Run } from '../model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { Site } from './site.ts';
 
 export type Episode = (site: Site) => Promise<void>;

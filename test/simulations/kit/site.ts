@@ -2,7 +2,7 @@
 import type { System } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { type VolumeErrors, Volumes } from '@troupe/service-kit';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { Drive } from './drive.ts';
 import { LightProcess } from './light-process.ts';
 

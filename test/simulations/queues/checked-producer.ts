@@ -1,6 +1,6 @@
 /** Enqueues through a real handle, and checks when and why each call ends. */
 import type { Queues } from '@troupe/queue';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { type DeliveryLedger, type Job, MAX_DEPTH } from './delivery-ledger.ts';
 
 const UNKNOWN = 'TROUPE_QUEUE_OUTCOME_UNKNOWN';

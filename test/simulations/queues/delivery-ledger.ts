@@ -2,7 +2,7 @@
 import { type DeliveredMessage, defineQueue, type QueueDefinition } from '@troupe/queue';
 import type { ClientHost } from '@troupe/service-kit';
 import { useCpu } from '@troupe/sim/internal';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { drawFailure, type HandlerFailure, lostCall, outage } from './handler-failures.ts';
 import { CRASHES_MAX, SUSPECT_CRASHES } from './reference-lane.ts';
 

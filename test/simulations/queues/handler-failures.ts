@@ -1,7 +1,7 @@
 /** The values that a handler throws, with what each means for its message and what a dead letter keeps of it. */
 import { TroupeError } from '@troupe/protocol';
 import { MessageRejection, MessageRetry } from '@troupe/queue';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 
 export interface HandlerFailure {
   readonly thrown?: unknown;

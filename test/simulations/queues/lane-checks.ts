@@ -2,7 +2,7 @@
 import { decodeSaved, type StoreReader } from '@troupe/entity/internal';
 import type { MessageState, StoredMessage } from '@troupe/queue';
 import { savedJobs } from '@troupe/queue/internal';
-import { collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { collect, type Run } from '../model/run.ts';
 import { ENTITY, type PlayedTopic } from './played-topic.ts';
 import { byDelivery, type Message, type ReferenceLane } from './reference-lane.ts';
 

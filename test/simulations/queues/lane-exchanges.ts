@@ -2,7 +2,7 @@
 import { decodeSaved } from '@troupe/entity/internal';
 import type { QueueRef } from '../../../packages/applications/queue/src/entity/queue-entity.ts';
 import type { Exchange, Outcome, Reply } from '../../../packages/applications/queue/src/lanes/dispatch.ts';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import {
   byDelivery,
   CRASHES_MAX,

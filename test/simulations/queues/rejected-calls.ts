@@ -1,7 +1,7 @@
 /** Calls that a handle must reject without an effect, and calls at the limits that it must accept. */
 import type { System } from '@troupe/actors';
 import { attach, defineDurableTopic, defineQueue, enqueue, type QueueDefinition, type Queues } from '@troupe/queue';
-import { codeOf, collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, collect, type Run } from '../model/run.ts';
 
 const INVALID = 'TROUPE_OPTION_INVALID';
 const UNKNOWN = 'TROUPE_QUEUE_UNKNOWN';

@@ -4,7 +4,7 @@ import type { DurableApp, StartOptions } from '@troupe/durable';
 import { defineEntity } from '@troupe/entity';
 import * as queue from '@troupe/queue';
 import { defineWorkflow, type Workflow } from '@troupe/workflow';
-import { codeOf, collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, collect, type Run } from '../model/run.ts';
 import type { SqlLink } from '../sql-link.ts';
 
 export const MAX_DEPTH = 5;

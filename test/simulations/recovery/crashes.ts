@@ -1,8 +1,8 @@
 /** Kills and stops one process repeatedly while its steps run, and then lets its store fail. */
 
 import type { AnyWorkflow } from '@troupe/workflow';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import type { Run } from '../model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { Filler, fillHistory } from './history-limit.ts';
 import { type Job, Refund, Tree, Work } from './jobs.ts';
 import { type Host, RecoveryModel } from './recovery-model.ts';

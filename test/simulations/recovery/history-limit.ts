@@ -1,6 +1,6 @@
 /** Fills the history of a run almost to one of its limits, and predicts how many more events it accepts. */
 import { defineWorkflow, type Workflow, type Workflows } from '@troupe/workflow';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 
 const HISTORY_MAX = { entries: 50_000, bytes: 2 ** 27 } as const;
 const [STEPS, EVENT_BYTES, EVENTS] = [32, 200_000, 4];

@@ -3,8 +3,8 @@ import { currentProcess } from '@troupe/actors/host';
 import { defineEntity, type EntityDefinition } from '@troupe/entity';
 import { TroupeError } from '@troupe/protocol';
 import { defineWorkflow, type StepAttempt, StepRejection, type Workflow } from '@troupe/workflow';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { currentRun } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { codeOf, type Run } from '../model/run.ts';
+import { currentRun } from '../model/simulation.ts';
 
 export const TROUBLES = ['error', 'timeout', 'outage', 'revoked', 'lost call', 'other outage'] as const;
 export type Trouble = (typeof TROUBLES)[number];

@@ -1,8 +1,8 @@
 /** Moves the shards of running steps to a host that joins, and then stops runs and removes either host. */
 
 import { type AnyWorkflow, defineWorkflow } from '@troupe/workflow';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import type { Run } from '../model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { type Host, RecoveryModel } from './recovery-model.ts';
 
 /** How long work may wait after each event. A killed host's leases must expire. */

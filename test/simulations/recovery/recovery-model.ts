@@ -7,8 +7,8 @@ import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
 import type { AnyWorkflow, Workflows } from '@troupe/workflow';
-import { PROGRAMMING_ERROR } from '../../../packages/tools/simulations/src/log-watch.ts';
-import { codeOf, type Model, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { PROGRAMMING_ERROR } from '../log-watch.ts';
+import { codeOf, type Model, type Run } from '../model/run.ts';
 import { useInstantTurns } from '../instant-turns.ts';
 import { AttemptRules, type Disturbance } from './attempt-rules.ts';
 import {

@@ -1,5 +1,5 @@
 /** Follows the manual's rules for steps that crash, in one process whose runs all resume as it starts. */
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import type { Attempt, Job } from './jobs.ts';
 
 const DELAY = 3_000;

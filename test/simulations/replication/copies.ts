@@ -14,7 +14,7 @@ import { statePages } from '@troupe/replication/internal';
 import { BackupRun, clientHost, Lifetime, PAGE_BYTES } from '@troupe/service-kit';
 import { RESTART } from '@troupe/service-kit/internal';
 import { atOnce } from '@troupe/state-machine';
-import { codeOf, collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, collect, type Run } from '../model/run.ts';
 import { machineOf, Probe } from './faulty-machines.ts';
 
 const [COPIES_MAX, IDLE_TICKS_MAX, ATTEMPTS, STEPS_PER_QUERY_MAX] = [4, 120_000, 4, 8];

@@ -9,8 +9,8 @@ import {
   sizeOfBlock,
 } from '@troupe/replication';
 import { keyValue } from '@troupe/state-machine';
-import { newValue } from '../../../packages/tools/simulations/src/model/groups/subject.ts';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { newValue } from '../model/groups/subject.ts';
+import type { Run } from '../model/run.ts';
 import { attempt } from '../episodes.ts';
 
 type Item = readonly [number: number, value: unknown];

@@ -2,7 +2,7 @@
 import { deserialize, serialize } from 'node:v8';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { pagedSnapshots } from '@troupe/state-machine/internal';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import type { Machine } from './replica.ts';
 
 export const FORMATS = ['plain', 'json', 'v8', 'opaque', 'items', 'incremental', 'paged'] as const;

@@ -4,7 +4,7 @@ import type { MemoryReading } from '@troupe/actors/internal';
 import { Dispatcher } from '@troupe/replication';
 import { memoryChecks } from '@troupe/replication/internal';
 import { PAGED_BYTES_MIN, pagedSnapshots } from '@troupe/state-machine/internal';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { takeLogs } from '../episodes.ts';
 import { machineOf, Probe } from './faulty-machines.ts';
 import { ModelGroup } from './model-group.ts';

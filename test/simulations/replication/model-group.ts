@@ -1,7 +1,7 @@
 import type { NodeId } from '@troupe/protocol';
 import { type ClientErrorCodes, ClientErrors, ReplicaGroup } from '@troupe/replication';
 import type { Scheduler } from '@troupe/service-kit';
-import { codeOf } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf } from '../model/run.ts';
 
 export const REPLICAS = [...'abc'] as NodeId[];
 

@@ -10,7 +10,7 @@ import {
 } from '@troupe/replication';
 import { ANSWERS_BYTES_MAX } from '@troupe/replication/internal';
 import { plainFromBytes, plainSize, plainToBytes, type Sessions, type StateMachine } from '@troupe/state-machine';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
 import { ModelGroup, REPLICAS } from './model-group.ts';
 

@@ -5,8 +5,8 @@
 import type { TroupeError } from '@troupe/protocol';
 import { answerOf, Proposer, Reader } from '@troupe/replication';
 import { plainSize } from '@troupe/state-machine';
-import { newValue } from '../../../packages/tools/simulations/src/model/groups/subject.ts';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { newValue } from '../model/groups/subject.ts';
+import type { Run } from '../model/run.ts';
 import { attempt } from '../episodes.ts';
 import { nonPlainValue } from './encodings.ts';
 import { ERRORS, kindOf } from './model-group.ts';

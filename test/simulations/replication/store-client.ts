@@ -3,7 +3,7 @@ import type { TroupeError } from '@troupe/protocol';
 import { type KeyRange, type KeyValueReplicas, KeyValueStore, pollAnswers } from '@troupe/replication';
 import type { RequestOptions } from '@troupe/service-kit';
 import { type KeyValueChange, type KeyValueQuery, keyValue } from '@troupe/state-machine';
-import { collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { collect, type Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
 import { ERRORS, kindOf } from './model-group.ts';
 

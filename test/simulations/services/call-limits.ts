@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { TroupeError } from '@troupe/protocol';
 import { isUnsendable, limitedCall, memberStatuses } from '@troupe/service-kit';
 import { CallRecord, hadNoEffect, limitStoreCall } from '@troupe/service-kit/internal';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 /** The first of the work, the timeout and the signal decides. Concurrent calls share the signal. */

@@ -2,7 +2,7 @@
 import type { System } from '@troupe/actors';
 import { clientHost, findMembers } from '@troupe/service-kit';
 import type { SimulatedDisk } from '@troupe/sim';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { type Details, Ledger, type LedgerHandle } from './ledger.ts';
 
 export const MEMBERS: readonly string[] = [...'abc'];

@@ -4,7 +4,7 @@ import type { System } from '@troupe/actors';
 import { type AnyShape, type NodeId, TroupeError } from '@troupe/protocol';
 import { clientHost, Lifetime, seriesOf } from '@troupe/service-kit';
 import { CoreHandle, Members } from '@troupe/service-kit/internal';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const MEMBERS = [...'abc'] as NodeId[];

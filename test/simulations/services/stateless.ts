@@ -2,7 +2,7 @@
 import { memberName, type System } from '@troupe/actors';
 import type { AnyShape, Core } from '@troupe/protocol';
 import { defineService, type Service } from '@troupe/service-kit';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { attempt } from '../episodes.ts';
 import { SETTLE } from './handles.ts';
 import { MEMBERS, NODES } from './ledger-group.ts';

@@ -3,7 +3,7 @@ import type { System } from '@troupe/actors';
 import type { EntityStoreOption, OpenEntityStore, ServiceKind, StoreSource } from '@troupe/entity';
 import { memoryStore } from '@troupe/entity/extension';
 import { DEFAULT_NAMES } from '@troupe/entity/internal';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import type { Contents, StoreCalls } from './store-calls.ts';
 
 export const UNAVAILABLE = 'TROUPE_ENTITY_STORE_UNAVAILABLE';

@@ -1,9 +1,9 @@
 /** The contract of the PostgreSQL store, and the transfers to and from it. It needs `pg` and `@electric-sql/pglite`. */
 import { openEntityStore } from '@troupe/entity';
 import { openReader } from '@troupe/entity/internal';
-import { onPostgres } from '../../../packages/tools/simulations/src/model/durable/postgres.ts';
-import { codeOf, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { onPostgres } from '../model/durable/postgres.ts';
+import { codeOf, type Run } from '../model/run.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { SqlLink, storedText } from '../sql-link.ts';
 import { type Backend, directory, UNAVAILABLE } from './backends.ts';
 import { ReferenceStore } from './reference-store.ts';

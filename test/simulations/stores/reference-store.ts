@@ -1,7 +1,7 @@
 /** The reference implementation of `EntityStore`. */
 import type { DueEntity, EntityChange, EntityId, EntityItemRange } from '@troupe/entity';
 import { shardOfRecord } from '@troupe/entity/internal';
-import { sortedEntries } from '../../../packages/tools/simulations/src/model/run.ts';
+import { sortedEntries } from '../model/run.ts';
 
 interface Row extends EntityId {
   readonly record: string;

@@ -9,7 +9,7 @@ import {
   saveOwnRecords,
   shardOfRecord,
 } from '@troupe/entity/internal';
-import { collect, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { collect, type Run } from '../model/run.ts';
 import { entriesOf, type ReferenceStore, textOf } from './reference-store.ts';
 
 /** They are prefixes of each other, and sort differently as UTF-8. */

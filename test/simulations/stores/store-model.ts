@@ -4,7 +4,7 @@ import { type OpenEntityStore, openEntityStore, type ServiceKind } from '@troupe
 import { backUpReader, DEFAULT_NAMES, identifyBeforeClaim, NAMESPACES, openReader } from '@troupe/entity/internal';
 import { BackupRun, clientHost, type Lifetime, writeBackup } from '@troupe/service-kit';
 import { createSystem } from '@troupe/threads';
-import { type Application, codeOf, type Model, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { type Application, codeOf, type Model, type Run } from '../model/run.ts';
 import { redrawThresholds } from '../thresholds.ts';
 import { type Backend, type Copy, type Site, UNAVAILABLE } from './backends.ts';
 import { ReferenceStore } from './reference-store.ts';

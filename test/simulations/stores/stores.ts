@@ -1,5 +1,5 @@
 /** The contract of entity stores in memory, in a directory and on Raft, and the transfers between them. */
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { directory, memory, raft } from './backends.ts';
 import { StoreModel } from './store-model.ts';
 

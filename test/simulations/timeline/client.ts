@@ -2,8 +2,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Workflows } from '@troupe/workflow';
 import { STATUSES } from '@troupe/workflow/internal';
-import { type Run, sortedEntries } from '../../../packages/tools/simulations/src/model/run.ts';
-import { inTimeZone } from '../../../packages/tools/simulations/src/model/time-zones.ts';
+import { type Run, sortedEntries } from '../model/run.ts';
+import { inTimeZone } from '../model/time-zones.ts';
 import { EVENTS, type Generator, type Theme } from './generator.ts';
 import { expand, inputOf, similarShape, textOf } from './inputs.ts';
 import { type Input, LIMITS, sizeOf } from './program.ts';

@@ -1,5 +1,5 @@
 /** Draws the programs and the options of one workflow. */
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { newShape } from './inputs.ts';
 import {
   type Behaviour,

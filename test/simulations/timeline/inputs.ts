@@ -1,6 +1,6 @@
 /** Builds the values that programs only describe. */
 import { encodeValue } from '@troupe/entity/extension';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { type Input, sizeOf } from './program.ts';
 
 /** Neighbours are easily confused. */

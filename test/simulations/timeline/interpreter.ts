@@ -1,6 +1,6 @@
 /** Defines a real workflow that runs generated programs, and records what its steps see. */
 import { type AnyWorkflow, defineWorkflow, type Flow, type StepAttempt, StepRejection } from '@troupe/workflow';
-import { codeOf } from '../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf } from '../model/run.ts';
 import { expand, inputOf, textOf } from './inputs.ts';
 import {
   type Call,

@@ -1,5 +1,5 @@
 /** Predicts many small workflows, with half of the themes in each seed. */
-import { type ModelSimulation, modelSimulation } from '../../../packages/tools/simulations/src/model/simulation.ts';
+import { type ModelSimulation, modelSimulation } from '../model/simulation.ts';
 import { TimelineModel } from './timeline-model.ts';
 
 const THEMES = ['steps', 'events', 'races', 'children', 'changes', 'versions', 'limits', 'schedules'] as const;

@@ -4,7 +4,7 @@ import type { EntityStore } from '@troupe/entity';
 import { type StoreReader, savedEntities } from '@troupe/entity/internal';
 import type { AnyWorkflow } from '@troupe/workflow';
 import { type RunState, savedRuns, tryRun } from '@troupe/workflow/internal';
-import { collect } from '../../../packages/tools/simulations/src/model/run.ts';
+import { collect } from '../model/run.ts';
 import { textOf } from './inputs.ts';
 import type { ReferenceWorkflow } from './reference/workflow.ts';
 import { actualHistory, actualInfo, expectedHistory, expectedInfo } from './views.ts';

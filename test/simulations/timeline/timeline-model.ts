@@ -2,7 +2,7 @@ import { memoryStore } from '@troupe/entity/extension';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
 import { type AnyWorkflow, attach, start } from '@troupe/workflow';
-import { type Application, codeOf, type Model, type Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import { type Application, codeOf, type Model, type Run } from '../model/run.ts';
 import { useInstantTurns } from '../instant-turns.ts';
 import type { Theme } from './generator.ts';
 import { DEPLOYMENTS, type Deployment } from './program.ts';

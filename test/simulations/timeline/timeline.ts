@@ -4,7 +4,7 @@ import type { System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import type { AnyWorkflow, Workflows } from '@troupe/workflow';
-import type { Run } from '../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../model/run.ts';
 import { Client } from './client.ts';
 import { Generator, type Theme } from './generator.ts';
 import { defineInterpreter, errorText } from './interpreter.ts';

@@ -1,4 +1,5 @@
 /** The built-in simulations by name. Each is loaded on demand. */
+import { createRequire } from 'node:module';
 import type { AnyShape } from '@troupe/protocol';
 import type { ActorSimulation, ProcessSimulation, Simulation } from '@troupe/sim';
 
@@ -16,50 +17,28 @@ export interface SimulationModule {
   readonly onDemand?: Readonly<Record<string, (name: string) => Promise<unknown>>>;
 }
 
-async function checkingLog(loading: Promise<SimulationModule>): Promise<SimulationModule> {
-  const [module, { withLogCheck }] = await Promise.all([loading, import('./log-watch.ts')]);
-  return { ...module, default: withLogCheck(module.default as ProcessSimulation<unknown, object>) };
+/** A name with a colon is a variant of the simulation before the colon. */
+export type Registry = Readonly<Record<string, () => Promise<SimulationModule>>>;
+
+interface Repository {
+  readonly SIMULATIONS: Registry;
+  bugsOf(name: string): string | undefined;
 }
 
-export const SIMULATIONS: Readonly<Record<string, () => Promise<SimulationModule>>> = {
-  broadcast: () => import('./broadcast.ts'),
-  cluster: () => import('./cluster.ts'),
-  'cluster-snapshot': () => import('@troupe/snapshot/sim/cluster'),
-  commit: () => import('@troupe/commit/sim'),
-  deployment: () => import('./deployment/deployment.ts'),
+/** Troupe's repository runs from its sources. It has further simulations, and the injected bugs. */
+export const REPOSITORY: Repository | undefined = import.meta.url.endsWith('.ts')
+  ? createRequire(import.meta.url)(`${import.meta.dirname}/../../../../test/simulations/registry.ts`)
+  : undefined;
+
+export const SIMULATIONS: Registry = {
   dht: () => import('@troupe/dht/sim'),
-  durable: () => import('@troupe/durable/sim'),
-  'durable-causal': () => import('@troupe/broadcast/sim/durable-causal'),
-  'durable-fifo': () => import('@troupe/broadcast/sim/durable-fifo'),
-  'durable-leadership': () => import('@troupe/broadcast/sim/durable-leadership'),
-  'durable-total-order': () => import('@troupe/broadcast/sim/durable-total-order'),
-  entity: () => checkingLog(import('@troupe/entity/sim')),
-  lock: () => import('@troupe/lock/sim'),
-  members: () => import('./members/members.ts'),
-  membership: () => import('@troupe/membership/sim'),
-  model: () => import('./model/models.ts'),
-  paxos: () => import('@troupe/paxos/sim'),
-  'paxos-members': () => import('@troupe/paxos/sim/members'),
-  'paxos-single': () => import('@troupe/paxos/sim/single'),
   pbft: () => import('@troupe/pbft/sim'),
-  'pbft-members': () => import('@troupe/pbft/sim/members'),
-  'pbft-parties': () => import('./pbft-parties.ts'),
-  queue: () => checkingLog(import('@troupe/queue/sim')),
   raft: () => import('@troupe/raft/sim'),
-  replacement: () => import('./stack/replacement.ts'),
-  rollout: () => import('./rollout/rollout.ts'),
-  saga: () => import('@troupe/saga/sim'),
   snapshot: () => import('@troupe/snapshot/sim'),
-  stack: () => import('./stack/stack.ts'),
-  standalone: () => import('./stack/standalone.ts'),
-  'three-phase-commit': () => import('@troupe/commit/sim/three-phase'),
-  transaction: () => import('@troupe/commit/sim/transaction'),
-  'transaction-three-phase': () => import('@troupe/commit/sim/transaction-three-phase'),
-  workflow: async () => ({
-    ...(await checkingLog(import('@troupe/workflow/sim'))),
-    onDemand: { 'workflow:programs': async () => (await import('./programs/programs.ts')).default },
-  }),
+  ...REPOSITORY?.SIMULATIONS,
 };
 
-/** The names of the built-in simulations. */
-export const SIMULATION_NAMES = Object.keys(SIMULATIONS) as readonly string[];
+/** The names of the built-in simulations, without their variants. */
+export const SIMULATION_NAMES: readonly string[] = Object.keys(SIMULATIONS)
+  .filter((name) => !name.includes(':'))
+  .sort();

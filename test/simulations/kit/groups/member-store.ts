@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import type { NodeId } from '@troupe/protocol';
 import { type GroupRecord, RECORD_FILE } from '@troupe/service-kit/internal';
 import type { DiskCopy } from '@troupe/sim';
-import type { Run } from '../../../../packages/tools/simulations/src/model/run.ts';
+import type { Run } from '../../model/run.ts';
 import type { Drive } from '../drive.ts';
 import { CODES } from '../site.ts';
 import { CORRUPT } from './service.ts';

@@ -2,7 +2,7 @@
 import type { HeldPeers } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import { RecordKeeper, type RecordOptions, type RecordReport, type ReportChannel } from '@troupe/service-kit/internal';
-import { codeOf } from '../../../../packages/tools/simulations/src/model/run.ts';
+import { codeOf } from '../../model/run.ts';
 import type { LightProcess } from '../light-process.ts';
 import { CODES, NAMES, type Site } from '../site.ts';
 import { MemberStore, OUTDATED, type Stamp } from './member-store.ts';

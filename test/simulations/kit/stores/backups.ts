@@ -13,7 +13,7 @@ import {
   TIMEOUT_DEFAULT,
 } from '@troupe/service-kit';
 import { RESTART } from '@troupe/service-kit/internal';
-import { collect } from '../../../../packages/tools/simulations/src/model/run.ts';
+import { collect } from '../../model/run.ts';
 import { drawFault } from '../drive.ts';
 import type { LightProcess } from '../light-process.ts';
 import type { Site } from '../site.ts';

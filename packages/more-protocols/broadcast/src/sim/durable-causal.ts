@@ -1,5 +1,0 @@
-import { durableCausal } from '../index.ts';
-import { ledgerSimulation } from './ledger.ts';
-
-/** The simulation that `troupe sim durable-causal` runs. */
-export default ledgerSimulation(durableCausal(), 'causal');

@@ -1,5 +1,0 @@
-import { durableTotalOrder } from '../index.ts';
-import { ledgerSimulation } from './ledger.ts';
-
-/** The simulation that `troupe sim durable-total-order` runs. */
-export default ledgerSimulation(durableTotalOrder(), 'total');

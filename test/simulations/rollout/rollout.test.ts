@@ -1,0 +1,34 @@
+import { RandomChooser, runProcesses } from '@troupe/sim';
+import { expect, it } from 'vitest';
+import { bugs } from './rollout.bug.ts';
+
+for (const bug of bugs) bug.prepare();
+const { focused } = await import('./rollout.ts');
+
+const SEEDS_MAX = 60;
+const COMPARISON = 'the group behaves like a plain object that switches at the same position';
+
+/** The engine that looks for each bug, and a part of the violation's message. */
+const FINDINGS: Record<string, readonly [engine: string, message: string]> = {
+  'no-gate': ['raft', 'before its version'],
+  'unversioned-snapshot': ['broadcast', 'the plain object has'],
+  'replay-with-new-code': ['paxos', 'the plain object has'],
+  'repeated-switch': ['broadcast', 'the plain object has'],
+  'skipped-switch': ['raft', 'the plain object has'],
+  'early-deletion': ['raft', 'has all versions that it can need'],
+  'switching-dry-run': ['broadcast', 'upgrade was not called'],
+  'unchecked-consent': ['pbft', 'upgrade was not called'],
+};
+
+it.each(bugs)('finds $id: $what', { timeout: 300_000 }, async ({ id, inject }) => {
+  const [engine, message] = FINDINGS[id] as readonly [string, string];
+  const simulation = focused.find(({ name }) => name === `rollout:${engine}`) as (typeof focused)[number];
+  const faulty = inject({ ...simulation, livenessTicks: 20_000 });
+  const isFound = async (seed: number) => {
+    const { violation } = await runProcesses(faulty, new RandomChooser(seed));
+    return violation?.property === COMPARISON && violation.message.includes(message);
+  };
+  let seed = 0;
+  while (!(await isFound(seed))) expect(++seed).toBeLessThan(SEEDS_MAX);
+  expect((await runProcesses(simulation, new RandomChooser(seed))).violation).toBeUndefined();
+});
