@@ -1,6 +1,7 @@
 /** Troupe's transactional store on three worker threads, with default options. The clients run on the calling thread. */
+
+import { TransactionBuffer } from '@troupe/commit/service';
 import { createSystem } from 'troupe';
-import { TransactionBuffer } from 'troupe/commit';
 import { nodeId } from 'troupe/protocol';
 import { start } from 'troupe/transactions';
 import { type Bench, timed } from '../harness/outcome.ts';

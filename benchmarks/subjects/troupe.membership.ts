@@ -1,6 +1,8 @@
 /** The SWIM core on a simulated network. A sample counts as handled if the crashed member, and no other, is declared failed. */
+
+import { EMPTY_VIEW, nextView, SWIM_DEFAULTS } from '@troupe/membership/service';
 import { mutate, TestNetwork } from '@troupe/protocol/testing';
-import { EMPTY_VIEW, type Member, nextView, SWIM_DEFAULTS, type Swim, swim } from 'troupe/membership';
+import { type Member, type Swim, swim } from 'troupe/membership';
 import { type Core, type NodeId, nodeId, sortedIds } from 'troupe/protocol';
 import { type Bench, timed } from '../harness/outcome.ts';
 import { CLUSTER_SIZES, MESSAGE_DELAY_MAX } from '../workloads/membership.ts';

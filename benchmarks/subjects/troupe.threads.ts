@@ -1,5 +1,6 @@
 /** Troupe between the calling thread (`main`) and one worker thread (`n1`), with default options. */
-import { type CausalityOptions, createSystem, type System } from 'troupe';
+import type { CausalityOptions } from '@troupe/actors';
+import { createSystem, type System } from 'troupe';
 import type { Bench } from '../harness/outcome.ts';
 import { busyBench } from '../workloads/busy.ts';
 import { coldBench } from '../workloads/cold.ts';

@@ -8,15 +8,15 @@
 import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
 import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim/src/index.ts';
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
-import { bugs as replacementBugs } from '../../test/simulations/stack/replacement.bug.ts';
 import type { ServiceSimulation } from '../../test/simulations/stack/focus.ts';
 import type { ServiceBug } from '../../test/simulations/stack/method.bug.ts';
 import { MISTAKE_CONDITIONS } from '../../test/simulations/stack/mistakes.ts';
+import { bugs as replacementBugs } from '../../test/simulations/stack/replacement.bug.ts';
 import * as replacement from '../../test/simulations/stack/replacement.ts';
-import * as stack from '../../test/simulations/stack/stack.ts';
-import * as standalone from '../../test/simulations/stack/standalone.ts';
 import { bugs as stackBugs } from '../../test/simulations/stack/stack.bug.ts';
+import * as stack from '../../test/simulations/stack/stack.ts';
 import { bugs as standaloneBugs } from '../../test/simulations/stack/standalone.bug.ts';
+import * as standalone from '../../test/simulations/stack/standalone.ts';
 import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
 
 const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;

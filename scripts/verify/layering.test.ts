@@ -231,12 +231,6 @@ describe('layering', () => {
     ]);
   });
 
-  it('rejects unused dependencies', () => {
-    expect(check([pack('threads', { 'a.test.ts': "import 'piscina';" }, { dependencies: { piscina: '*' } })])).toEqual([
-      'packages/threads/package.json  declares piscina, which no shipped source imports',
-    ]);
-  });
-
   it('rejects references that differ from the dependencies', () => {
     const codec = pack('codec', { 'a.ts': "import '@troupe/protocol';" }, on('@troupe/protocol'), []);
     expect(check([PROTOCOL, codec])).toEqual([
@@ -248,24 +242,6 @@ describe('layering', () => {
     const threads = pack('threads', { 'a.ts': "import 'fs'; import '@troupe/threads';" }, on('@troupe/threads'), []);
     expect(check([threads])).toEqual(expect.arrayContaining([expect.stringContaining('expected node:fs, got fs')]));
     expect(check([threads])).toEqual(expect.arrayContaining([expect.stringContaining('imports itself by name')]));
-  });
-
-  it('rejects a published module that no entry point imports', () => {
-    const files = {
-      'index.ts': "export * from './a.ts'; new URL('./worker.ts', import.meta.url);",
-      'a.ts': "import './b.ts';",
-      'b.ts': '',
-      'worker.ts': '',
-      'lost.ts': "import './lost-too.ts';",
-      'lost-too.ts': '',
-      'lost.test.ts': "import './lost.ts';",
-    };
-    const input = { architecture: readArchitecture(), packages: [pack('threads', files)], members: [], tools: [] };
-    const why = 'is published, but no entry point imports it: import it, or rename it to *.fixture.ts';
-    expect(checkLayering(input).map(show)).toEqual([
-      `packages/threads/src/lost.ts  ${why}`,
-      `packages/threads/src/lost-too.ts  ${why}`,
-    ]);
   });
 
   it('keeps examples, benchmarks and tests to public names', () => {

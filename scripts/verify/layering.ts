@@ -41,11 +41,6 @@ class PackageCheck {
   readonly #pack: Package;
   readonly #input: LayeringInput;
   readonly #findings: Finding[] = [];
-  /** Names of npm packages and siblings that shipped sources import. */
-  readonly #imported = new Set<string>();
-
-  /** The import graph within the package. */
-  readonly #edges = new Map<string, string[]>();
 
   constructor(pack: Package, input: LayeringInput) {
     this.#pack = pack;
@@ -60,20 +55,13 @@ class PackageCheck {
     if (name !== undefined && !this.#input.architecture.groups.includes(group))
       this.#found(LAYERS_PATH, undefined, `does not list the group ${group}: add it at its position in the order`);
     for (const source of this.#pack.sources) this.#checkSource(source);
-    this.#checkReach();
-    this.#checkDeclarations();
+    this.#checkReferences();
     return this.#findings;
   }
 
   #checkSource(source: SourceFile): void {
     const isTest = isTestMaterial(source.path);
     const facts = readModuleFacts(source.path, source.text);
-    const named = facts.imports.filter((use) => isRelative(use.what));
-    const folder = posix.dirname(source.path);
-    this.#edges.set(
-      source.path,
-      named.map((use) => posix.join(folder, use.what)),
-    );
     for (const use of facts.imports) this.#checkImport(source, use, isTest);
     if (!isTest) this.#checkPurity(source, facts);
     const { id, sources } = this.#pack;
@@ -115,7 +103,6 @@ class PackageCheck {
     const sibling = this.#input.packages.find((other) => other.manifest.name === name);
     if (sibling?.id === this.#pack.id) return ['imports itself by name: use a relative path'];
     if (FOR_TESTS.includes(name) && /\.(test|bug)\.ts$/.test(path)) return [checkEntry(sibling, specifier)];
-    if (!isTest) this.#imported.add(name);
     const { architecture } = this.#input;
     const entry = sibling?.manifest.exports?.[`.${specifier.slice(name.length)}`] ?? './src/index.ts';
     const why =
@@ -174,32 +161,8 @@ class PackageCheck {
     return isTest && (name in devDependencies || this.#input.tools.includes(name));
   }
 
-  /** Reports modules that no entry point imports. They are usually misnamed test fixtures. */
-  #checkReach(): void {
-    const { folder, manifest, sources } = this.#pack;
-    const entries = [...Object.values(manifest.exports ?? {}), ...Object.values(manifest.bin ?? {})];
-    const reached = new Set(entries.map((entry) => posix.join(folder, entry ?? '')));
-    for (const path of reached) {
-      for (const target of this.#edges.get(path) ?? []) reached.add(target);
-    }
-    for (const { path } of sources) {
-      // Declaration files are used only by the compiler.
-      if (isTestMaterial(path) || path.endsWith('.d.ts') || reached.has(path)) continue;
-      this.#found(
-        path,
-        undefined,
-        'is published, but no entry point imports it: import it, or rename it to *.fixture.ts',
-      );
-    }
-  }
-
-  #checkDeclarations(): void {
+  #checkReferences(): void {
     const { folder, manifest, references } = this.#pack;
-    const path = `${folder}/package.json`;
-    const declared = Object.keys(manifest.dependencies ?? {});
-    for (const name of declared) {
-      if (!this.#imported.has(name)) this.#found(path, undefined, `declares ${name}, which no shipped source imports`);
-    }
     const used = { ...manifest.dependencies, ...manifest.peerDependencies };
     const siblings = this.#input.packages.filter((other) => other.manifest.name in used);
     const expected = siblings.map((sibling) => sibling.id).sort();

@@ -1,5 +1,5 @@
+import { VALUE_LENGTH_MAX } from '@troupe/dht/service';
 import { attach, start } from 'troupe/cache';
-import { VALUE_LENGTH_MAX } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
 import { CacheClient } from '../dht/fixtures/clients.ts';
 import { codeOf, keysOf, simulate } from '../dht/fixtures/simulate.ts';

@@ -123,7 +123,7 @@ it('a shared value is the object itself in a spawn argument, a periodic timer an
   await expect.poll(() => receiver.ask.received(), PATIENT).toEqual({ init: [1, 2], topic: true, timer: true });
 });
 
-it('a task', () => expectPath(async (value) => system.compute(fixtures.echo, value)));
+it('a task', () => expectPath(async (value) => system.compute(fixtures.echo, value as never)));
 
 it('the DHT', async () => {
   await using store = await dht.start(system, { nodes: NODES });

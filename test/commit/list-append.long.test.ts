@@ -1,6 +1,6 @@
+import type * as commit from '@troupe/commit/service';
 import { createSystem } from 'troupe';
 import { checkListAppend, type MicroOperation, type Transaction } from 'troupe/check';
-import type * as commit from 'troupe/commit';
 import { isTroupeError } from 'troupe/protocol';
 import * as transactions from 'troupe/transactions';
 import { expect, it } from 'vitest';

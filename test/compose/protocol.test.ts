@@ -1,6 +1,7 @@
+import { EffectRecorder } from '@troupe/protocol';
 import { Refusal } from 'troupe';
 import { protocol, replicated } from 'troupe/compose';
-import { type AnyShape, type Core, EffectRecorder, stack, ticks } from 'troupe/protocol';
+import { type AnyShape, type Core, stack, ticks } from 'troupe/protocol';
 import { checkCore } from 'troupe/protocol/testing';
 import { explore } from 'troupe/sim';
 import { behavesLike, REGISTER, simulation, UNIQUE_IDS } from 'troupe/workloads';

@@ -1,4 +1,4 @@
-import { LEVELS } from 'troupe/dht';
+import { LEVELS } from '@troupe/dht/service';
 import { expect, it } from 'vitest';
 import { PROMISES, recordHistory } from './fixtures/histories.ts';
 

@@ -1,5 +1,6 @@
+import { VALUE_LENGTH_MAX } from '@troupe/dht/service';
 import { createSystem } from 'troupe';
-import { attach, type DhtHandle, type MemberStatus, start, VALUE_LENGTH_MAX } from 'troupe/dht';
+import { attach, type DhtHandle, type MemberStatus, start } from 'troupe/dht';
 import { describe, expect, it } from 'vitest';
 import { codeOf, keysOf, simulate } from './fixtures/simulate.ts';
 

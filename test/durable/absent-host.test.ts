@@ -1,13 +1,14 @@
 /** Work that calls an entity whose only host is absent, in simulated processes. All times are virtual. */
 
 import { memoryStore } from '@troupe/entity/extension';
+import type { StepContext } from '@troupe/workflow';
 import { createSystem, type System } from 'troupe';
 import * as durable from 'troupe/durable';
 import { defineEntity, type EntityContext } from 'troupe/entity';
 import { nats } from 'troupe/nats';
 import { type DeliveredMessage, defineQueue } from 'troupe/queue';
 import type { ProcessWorld } from 'troupe/sim';
-import { defineWorkflow, type StepContext } from 'troupe/workflow';
+import { defineWorkflow } from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
 import { replicas, simulateProcesses } from '../simulate.ts';
 

@@ -1,9 +1,9 @@
 /** Moves between directories and Raft groups, and the take-over of a separate store. */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import * as entity from '@troupe/entity';
 import { createSystem, type System } from 'troupe';
 import { type StartOptions, start } from 'troupe/durable';
-import * as entity from 'troupe/entity';
 import * as queue from 'troupe/queue';
 import { expect, test } from 'vitest';
 import { testDirectory } from '../directories.ts';

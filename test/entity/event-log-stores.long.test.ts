@@ -1,8 +1,9 @@
 /** Tests event logs on the real stores. */
 
 import { join } from 'node:path';
+import type { RuntimeOptions } from '@troupe/entity';
 import { createSystem } from 'troupe';
-import { followEvents, type RuntimeOptions, start } from 'troupe/entity';
+import { followEvents, start } from 'troupe/entity';
 import { expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
 import { KEEP, Room } from './fixtures/room.ts';

@@ -2,9 +2,9 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import * as lock from '@troupe/lock/service';
 import { hasNatsServer, type NatsBroker, startNats, startProxy } from '@troupe/nats/testing';
 import { createSystem, type System } from 'troupe';
-import * as lock from 'troupe/lock';
 import { nats } from 'troupe/nats';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { suiteDirectory } from '../directories.ts';

@@ -1,6 +1,7 @@
 /** The behaviour that every lock backend has while nothing fails. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FencingGuard, type HeldLock, type HeldLocks, type Locks, type LocksOptions } from 'troupe/lock';
+import type { LocksOptions } from '@troupe/lock/service';
+import { FencingGuard, type HeldLock, type HeldLocks, type Locks } from 'troupe/lock';
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../until.ts';
 

@@ -1,11 +1,11 @@
 /** The procedures of the guide, and a slow link, in simulated processes. */
 import { deriveKeys, describeBackup, openAnyBackup } from '@troupe/pbft/internal';
-import { slowRelay } from '../simulations/slow-relay.ts';
 import { createSystem, type System } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import type { ProcessWorld } from 'troupe/sim';
 import { expect, it } from 'vitest';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
+import { slowRelay } from '../simulations/slow-relay.ts';
 import { get, put, Shared, Untuned } from './fixtures/parties.ts';
 
 const names = [...'abcd'];

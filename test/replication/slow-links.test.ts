@@ -1,5 +1,5 @@
 /** The Raft and Paxos cores with their default options, on links whose bandwidth is limited. Time is virtual. */
-import { multiPaxos } from 'troupe/paxos';
+import { multiPaxos } from '@troupe/paxos/service';
 import { type Core, CoreDriver, type NodeId, nodeId } from 'troupe/protocol';
 import { raft } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';

@@ -1,7 +1,9 @@
 /** A bank in three versions, as a table and as a machine on every engine, and the programs that have some of them. */
+
+import type { Upgradable } from '@troupe/compose/service';
 import { deriveKeys } from '@troupe/pbft/internal';
 import { createSystem, type System } from 'troupe';
-import { defineReplicated, replicated, type Upgradable } from 'troupe/compose';
+import { defineReplicated, replicated } from 'troupe/compose';
 import { nats } from 'troupe/nats';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';

@@ -1,5 +1,6 @@
+import { defaultChooser } from '@troupe/sim';
 import { createSystem } from 'troupe';
-import { defaultChooser, defineProcessSimulation, runProcesses } from 'troupe/sim';
+import { defineProcessSimulation, runProcesses } from 'troupe/sim';
 import { expect, it } from 'vitest';
 import { Prober } from './fixtures/probe.ts';
 

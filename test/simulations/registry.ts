@@ -78,6 +78,8 @@ export const SIMULATIONS: Registry = {
 /** Returns the path of the module with a simulation's injected bugs, which is `NAME.bug.ts` beside it. */
 export function bugsOf(name: string): string | undefined {
   const root = resolve(import.meta.dirname, '../..');
-  const [path] = globSync([`test/simulations/{,*/}${name}.bug.ts`, `packages/*/*/src/sim/${name}.bug.ts`], { cwd: root });
+  const [path] = globSync([`test/simulations/{,*/}${name}.bug.ts`, `packages/*/*/src/sim/${name}.bug.ts`], {
+    cwd: root,
+  });
   return path && resolve(root, path);
 }

@@ -1,6 +1,7 @@
 /** Snapshots of protocol cores are restored in the explorer and checked against vector clocks. */
 
 import { TestNetwork } from '@troupe/protocol/testing';
+import { isConsistentCut } from '@troupe/snapshot';
 import { vectorClock, withClock } from 'troupe/clocks';
 import type { Core, NodeId, Shape } from 'troupe/protocol';
 import { defineSimulation, explore } from 'troupe/sim';
@@ -8,7 +9,6 @@ import {
   decodeGlobalSnapshot,
   encodeSnapshot,
   type GlobalSnapshot,
-  isConsistentCut,
   messagesInFlight,
   type SnapshotReply,
   withSnapshots,

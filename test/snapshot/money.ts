@@ -1,6 +1,7 @@
 /** Checks that a snapshot of the bank neither loses nor duplicates money. */
 
-import { isConsistentCut, type MessageSnapshot, type SystemSnapshot } from 'troupe/snapshot';
+import { isConsistentCut } from '@troupe/snapshot';
+import type { MessageSnapshot, SystemSnapshot } from 'troupe/snapshot';
 import type { Payment, VectorClock } from './fixtures/branch.ts';
 
 interface BranchState {

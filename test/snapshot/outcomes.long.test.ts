@@ -3,7 +3,8 @@
  * exhaustively.
  */
 
-import { type ActorSimulation, exploreActors, RandomChooser, runActors } from 'troupe/sim';
+import { exploreActors } from '@troupe/sim';
+import { type ActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
 import { expect, test } from 'vitest';
 import { mixing, photographed } from './fixtures/mixer.ts';

@@ -1,7 +1,8 @@
 /** A ring with one token has exactly one in every snapshot and every restored system. */
 
+import { exploreActors } from '@troupe/sim';
 import { createSystem, type RefOf, type System } from 'troupe';
-import { exploreActors, RandomChooser, runActors } from 'troupe/sim';
+import { RandomChooser, runActors } from 'troupe/sim';
 import type { ActorAddress, SystemSnapshot } from 'troupe/snapshot';
 import { expect, test } from 'vitest';
 import { Keeper } from './fixtures/keeper.ts';

@@ -1,7 +1,8 @@
 /** What release 0.7 would misread is stored only when no such process is in the cluster. */
+
+import { Run } from '@troupe/workflow/internal';
 import { unpack } from 'msgpackr';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Run } from '../../packages/applications/workflow/src/run/run.ts';
 import { define, setUp } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;

@@ -1,3 +1,9 @@
 /** Defines the benchmarks that `troupe bench` runs. */
 
-export * from '@troupe/bench';
+export {
+  type Benchmark,
+  type BenchmarkOperation,
+  type BenchmarkSetup,
+  type BenchmarkTotals,
+  defineBenchmark,
+} from '@troupe/bench';

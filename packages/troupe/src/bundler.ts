@@ -1,1 +1,1 @@
-export * from '@troupe/bundler';
+export { type TroupePlugin, troupePlugin } from '@troupe/bundler';

@@ -1,1 +1,1 @@
-export * from '@troupe/web/client';
+export { type Client, type ClientOptions, type ClientRef, createClient, GatewayError } from '@troupe/web/client';

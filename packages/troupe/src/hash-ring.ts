@@ -1,1 +1,12 @@
-export * from '@troupe/hash-ring';
+export {
+  HashRing,
+  hashKey,
+  jumpHash,
+  type Move,
+  moves,
+  Rendezvous,
+  type RingMember,
+  type RingOptions,
+  type TokenRange,
+  type WeightedMember,
+} from '@troupe/hash-ring';

@@ -1,1 +1,8 @@
-export * from '@troupe/inspector';
+export {
+  type AccessOptions,
+  allowInspector,
+  type InspectOptions,
+  type Inspector,
+  inspect,
+  type RedactSubject,
+} from '@troupe/inspector';

@@ -1,1 +1,1 @@
-export * from '@troupe/langgraph';
+export { Checkpoints, TroupeSaver, type TroupeSaverOptions } from '@troupe/langgraph';

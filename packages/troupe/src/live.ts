@@ -1,1 +1,1 @@
-export * from '@troupe/cli/live';
+export { LiveView, type LiveViewOptions, type Metered } from '@troupe/cli/live';

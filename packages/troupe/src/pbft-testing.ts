@@ -1,3 +1,14 @@
 /** Byzantine replicas for tests and simulations. */
 
-export * from '@troupe/pbft/testing';
+export {
+  type Behaviour,
+  type ByzantineOptions,
+  byzantine,
+  decode,
+  type Frame,
+  type Message,
+  type MessageKind,
+  type MessageOf,
+  type Origin,
+  seal,
+} from '@troupe/pbft/testing';

@@ -1,2 +1,14 @@
-export * from '@troupe/postgres';
+export {
+  type ClusterStatus,
+  type ClusterStatusChecks,
+  clusterStatus,
+  type GroupReport,
+  type GroupWithoutMajority,
+  type PostgresClient,
+  type PostgresClusterAccessOptions,
+  type PostgresClusterOptions,
+  type PostgresPool,
+  type ProcessStatus,
+  postgres,
+} from '@troupe/postgres';
 export type {} from './common-types.ts';

@@ -1,3 +1,13 @@
 /** Tools for testing protocol cores. */
 
-export * from '@troupe/protocol/testing';
+export {
+  type CoreRun,
+  checkCore,
+  type Mutation,
+  mutate,
+  type NetworkFaults,
+  type NetworkOptions,
+  type Observation,
+  type Random,
+  TestNetwork,
+} from '@troupe/protocol/testing';

@@ -8,19 +8,31 @@ export {
   type ChannelOfNodes,
   type ChildPolicy,
   type DefinitionSnapshot,
-  type InterruptedAsk,
-  type Interruption,
   type MessageInFlight,
   type MessageSnapshot,
   messagesNotBegun,
   type NodeSnapshot,
   type SignalSnapshot,
   type SuspendedActor,
-  SYSTEM_SNAPSHOT_VERSION,
   type SystemSnapshot,
   type TimerSnapshot,
 } from '@troupe/actors';
-export * from '@troupe/snapshot';
+export {
+  type AbortReason,
+  type ChannelEnds,
+  type ChannelSnapshot,
+  type CoreSnapshot,
+  type GlobalSnapshot,
+  type HasAllState,
+  type LocalSnapshot,
+  messagesInFlight,
+  type SnapshotMessage,
+  type SnapshotOptions,
+  type SnapshotReply,
+  type SnapshotState,
+  type TakeSnapshot,
+  type WithSnapshots,
+  withSnapshots,
+} from '@troupe/snapshot';
 export { decodeGlobalSnapshot, decodeSnapshot, encodeSnapshot, relocateSnapshot } from '@troupe/snapshot/service';
-export { default as snapshotSimulation, type SnapshotObserved } from '@troupe/snapshot/sim';
 export type {} from './common-types.ts';

@@ -1,3 +1,25 @@
 /** Durable logs and key-value stores on disk. */
 
-export * from '@troupe/storage';
+export {
+  type BlobChunk,
+  type BlobStatus,
+  type Choose,
+  type Disk,
+  type DiskTable,
+  type LogStore,
+  localDisk,
+  MemoryDisk,
+  type MemoryDiskOptions,
+  openTable,
+  openVolume,
+  type RestoreOptions,
+  restoreVolume,
+  type StoreBatch,
+  type SyncFault,
+  type SyncOptions,
+  type Table,
+  type TableChange,
+  type TableOptions,
+  type Volume,
+  type VolumeOptions,
+} from '@troupe/storage';

@@ -1,1 +1,9 @@
-export * from '@troupe/telemetry';
+export {
+  instrument,
+  PROMETHEUS_CONTENT_TYPE,
+  type RequestContext,
+  requestContext,
+  type Telemetry,
+  type TelemetryOptions,
+  withRequestContext,
+} from '@troupe/telemetry';

@@ -1,3 +1,12 @@
 /** Tools for testing actors: a system with virtual time, and probes. */
 
-export * from '@troupe/actors/testkit';
+export {
+  type LogEntry,
+  type Match,
+  type Probe,
+  type Received,
+  type TestSystem,
+  type TestSystemOptions,
+  testSystem,
+  type WaitOptions,
+} from '@troupe/actors/testkit';

@@ -1,1 +1,1 @@
-export * from '@troupe/simulations/vitest';
+export { runSeeds, type SimTestOptions, simTest } from '@troupe/simulations/vitest';

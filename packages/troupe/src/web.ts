@@ -1,1 +1,21 @@
-export * from '@troupe/web';
+export {
+  type Access,
+  type Authorize,
+  createGateway,
+  type EntityRoutes,
+  type EventsStart,
+  type Expose,
+  type Gateway,
+  type GatewayLimits,
+  type GatewayOptions,
+  type GatewayRequest,
+  type GatewayUser,
+  type HandlerRoutes,
+  type QueueRoutes,
+  type Route,
+  type RouteInput,
+  type Routes,
+  type RunProgress,
+  type Schema,
+  type WorkflowRoutes,
+} from '@troupe/web';

@@ -1,6 +1,7 @@
 /** Checks on recorded traces that e → f if and only if V(e) < V(f), and checks the guarantees of weaker clocks. */
 
 import type { ClockOption } from '@troupe/actors';
+import { physicalClock } from '@troupe/clocks';
 import { type CreateOptions, createSystem, type System } from 'troupe';
 import {
   type BoundedStamp,
@@ -9,7 +10,6 @@ import {
   hybridLogicalClock,
   lamportClock,
   matrixClock,
-  physicalClock,
   type Vector,
   vectorClock,
 } from 'troupe/clocks';

@@ -3,10 +3,10 @@ import { readdir, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
+import { defaultChooser } from '@troupe/sim';
 import { createSystem, type System } from 'troupe';
 import { nats } from 'troupe/nats';
 import {
-  defaultChooser,
   defineProcessSimulation,
   type ProcessMain,
   type ProcessRunOutcome,

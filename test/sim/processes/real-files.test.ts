@@ -1,9 +1,10 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { defaultChooser } from '@troupe/sim';
 import { createSystem } from 'troupe';
 import * as pbft from 'troupe/pbft';
-import { defaultChooser, runProcesses } from 'troupe/sim';
+import { runProcesses } from 'troupe/sim';
 import { afterEach, expect, it } from 'vitest';
 import { suiteDirectory, testDirectory } from '../../directories.ts';
 import { Prober } from '../../service-kit/fixtures/probe.ts';

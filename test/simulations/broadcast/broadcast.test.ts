@@ -2,9 +2,9 @@ import type { NodeId } from '@troupe/protocol';
 import { explore } from '@troupe/sim';
 import { firstViolation } from '@troupe/sim/testing';
 import { describe, expect, it } from 'vitest';
+import { injectBug, loadSimulation } from '../../../packages/tools/simulations/src/load.ts';
 import { bugs } from './broadcast.bug.ts';
 import simulation from './broadcast.ts';
-import { injectBug, loadSimulation } from '../../../packages/tools/simulations/src/load.ts';
 
 const loaded = await loadSimulation('broadcast');
 

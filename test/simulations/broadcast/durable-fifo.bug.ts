@@ -1,5 +1,5 @@
-import { mutate } from '@troupe/protocol/testing';
 import { durableFifo } from '@troupe/broadcast';
+import { mutate } from '@troupe/protocol/testing';
 import { type Bug, bug, withoutSync } from './ledger.bug.ts';
 
 const core = durableFifo();

@@ -1,7 +1,7 @@
+import { durableCausal, durableFifo, durableLeadership, durableTotalOrder } from '@troupe/broadcast';
 import { type AnyShape, type Core, EffectRecorder, type NodeId, nodeId, ticks } from '@troupe/protocol';
 import { checkCore, TestNetwork } from '@troupe/protocol/testing';
 import { describe, expect, it } from 'vitest';
-import { durableCausal, durableFifo, durableLeadership, durableTotalOrder } from '@troupe/broadcast';
 import { ledgerOn } from './ledger.ts';
 
 const nodes = ['n1', 'n2', 'n3'].map(nodeId);

@@ -1,7 +1,7 @@
+import { type DurableLeadership, durableLeadership } from '@troupe/broadcast';
 import type { Core, NodeId } from '@troupe/protocol';
 import { mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import { type DurableLeadership, durableLeadership } from '@troupe/broadcast';
 import { withoutSync } from './ledger.bug.ts';
 
 type Bug = InjectedBug<DurableLeadership, Map<NodeId, NodeId>>;

@@ -1,6 +1,6 @@
+import { type DurableLeadership, durableLeadership } from '@troupe/broadcast';
 import { type NodeId, ticks } from '@troupe/protocol';
 import { DURABILITY_FAULTS, defineSimulation } from '@troupe/sim';
-import { type DurableLeadership, durableLeadership } from '@troupe/broadcast';
 
 /** The simulation that `troupe sim durable-leadership` runs. It observes the leader that each node last indicated. */
 export default defineSimulation<DurableLeadership, Map<NodeId, NodeId>>({

@@ -1,5 +1,5 @@
-import { mutate } from '@troupe/protocol/testing';
 import { durableTotalOrder } from '@troupe/broadcast';
+import { mutate } from '@troupe/protocol/testing';
 import { type Bug, bug } from './ledger.bug.ts';
 
 const core = durableTotalOrder();

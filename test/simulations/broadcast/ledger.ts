@@ -1,4 +1,6 @@
 /** The application and the properties that the simulations of all crash-recovery broadcasts share. */
+
+import type { DurableBroadcastIndication, DurableBroadcastReply, DurableBroadcastRequest } from '@troupe/broadcast';
 import {
   type AnyShape,
   type Core,
@@ -9,7 +11,6 @@ import {
   stack,
 } from '@troupe/protocol';
 import { DURABILITY_FAULTS, type Observer, type Simulation, type View } from '@troupe/sim';
-import type { DurableBroadcastIndication, DurableBroadcastReply, DurableBroadcastRequest } from '@troupe/broadcast';
 
 const POSTS = 40;
 const LOG_LIMITS = [64, 4, 12] as const;

@@ -2,8 +2,8 @@
 import type { Association, Packet } from '@troupe/cluster';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import { type Process, process } from './process.ts';
 import type { ClusterObserved } from './cluster.ts';
+import { type Process, process } from './process.ts';
 
 type Bug = InjectedBug<Process, ClusterObserved>;
 

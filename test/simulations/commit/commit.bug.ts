@@ -1,9 +1,9 @@
 /** Injected bugs in two-phase commit, which the explorer and the simulator must find. */
 
+import { type CommitMessage, type TwoPhaseCommit, twoPhaseCommit } from '@troupe/commit';
 import type { Effects } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import { type CommitMessage, type TwoPhaseCommit, twoPhaseCommit } from '@troupe/commit';
 import type { CommitObserved } from './commit.ts';
 
 type Out = Effects<TwoPhaseCommit>;

@@ -3,9 +3,9 @@
  * the coordinator. Each participant votes once, occasionally no.
  */
 
+import { COMMIT_DEFAULTS, type TwoPhaseCommit, twoPhaseCommit, type Vote } from '@troupe/commit';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation, type NodeView } from '@troupe/sim/define';
-import { COMMIT_DEFAULTS, type TwoPhaseCommit, twoPhaseCommit, type Vote } from '@troupe/commit';
 
 /** The decisions and votes that nodes have reported during a run. A crash must not undo them. */
 export interface CommitObserved {

@@ -1,8 +1,8 @@
 /** Known ways to break three-phase commit, which the simulator must find. */
 
+import { type ThreePhaseCommit, threePhaseCommit } from '@troupe/commit';
 import { mutate } from '@troupe/protocol/testing';
 import { asynchronous, type InjectedBug } from '@troupe/sim';
-import { type ThreePhaseCommit, threePhaseCommit } from '@troupe/commit';
 import type { ThreePhaseObserved } from './three-phase-commit.ts';
 
 export const bugs: readonly InjectedBug<ThreePhaseCommit, ThreePhaseObserved>[] = [

@@ -3,9 +3,9 @@
  * coordinator. Any number of nodes may crash, and may stay down.
  */
 
+import { type Decision, type ThreePhaseCommit, threePhaseCommit } from '@troupe/commit';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { defineSimulation, synchronous, type View } from '@troupe/sim';
-import { type Decision, type ThreePhaseCommit, threePhaseCommit } from '@troupe/commit';
 
 /** The decisions that were reported, and the participants that were asked to vote yes. */
 export interface ThreePhaseObserved {

@@ -1,9 +1,9 @@
 /** Known bugs in distributed transactions, which the simulator must find. `three-phase-commit.bug.ts` has `transaction-11`. */
 
+import type { StorePart, TransactionCoordinator, TransactionParticipant } from '@troupe/commit';
 import type { AnyShape } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import type { StorePart, TransactionCoordinator, TransactionParticipant } from '@troupe/commit';
 import { LOG, machineOf, PARTS, type Parts } from './transaction/nodes.ts';
 import type { TransactionsObserved } from './transaction/observer.ts';
 import { transactionSimulation } from './transaction.ts';

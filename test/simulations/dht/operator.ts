@@ -8,13 +8,7 @@ import { partitionOf, placementOf } from '@troupe/dht';
 import * as dht from '@troupe/dht/service';
 import { readText, removeDurably } from '@troupe/service-kit';
 import type { SimulatedProcess } from '@troupe/sim';
-import {
-  type Conflicts,
-  isStrong,
-  KeyModel,
-  PLAIN_KEYS,
-  STRONG,
-} from '../model/groups/dht-keys.ts';
+import { type Conflicts, isStrong, KeyModel, PLAIN_KEYS, STRONG } from '../model/groups/dht-keys.ts';
 import { codeOf, type Model, type Run } from '../model/run.ts';
 import { messagesDuring, resourcesOf } from './threads.ts';
 

@@ -1,9 +1,9 @@
 /** The start-up code of the simulated processes, and the deployments that a run chooses from. */
 import type { System } from '@troupe/actors';
+import { type Entities, startEntities } from '@troupe/entity';
 import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import { type Entities, startEntities } from '@troupe/entity';
 import { Account, Journal, Tally, Witness, type WitnessRef } from './definitions.ts';
 import type { Run } from './run.ts';
 

@@ -1,8 +1,8 @@
 /** The entities of the simulation, and the actor that receives the tells of journals. */
 
 import { type Definition, defineActor, defineResource, type Ref } from '@troupe/actors';
-import { MESSAGE_BYTES_MAX } from '../../../packages/applications/entity/src/delivery/outgoing.ts';
 import { defineEntity, type EntityContext, type EntityDefinition } from '@troupe/entity';
+import { MESSAGE_BYTES_MAX } from '../../../packages/applications/entity/src/delivery/outgoing.ts';
 
 export const HANDLER_FAILED = 'The handler failed on request.';
 /** Short enough that entities are passivated between calls. */

@@ -3,10 +3,6 @@
  * hold them. When the faults end, each takes and releases one more lock.
  */
 
-import type { AnyShape, NodeId, TroupeError } from '@troupe/protocol';
-import type { Raft } from '@troupe/raft';
-import { Connection } from '@troupe/raft/sim/client';
-import type { ClientWorld } from '@troupe/sim';
 import {
   type Claim,
   type Fence,
@@ -20,6 +16,10 @@ import {
   quorumBackend,
   serverBackend,
 } from '@troupe/lock';
+import type { AnyShape, NodeId, TroupeError } from '@troupe/protocol';
+import type { Raft } from '@troupe/raft';
+import { Connection } from '@troupe/raft/sim/client';
+import type { ClientWorld } from '@troupe/sim';
 import { type LockObserved, PROPERTIES } from './audit.ts';
 import { Process } from './process.ts';
 

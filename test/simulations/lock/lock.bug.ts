@@ -1,7 +1,5 @@
 /** Known defects of distributed locks, which the simulation must find. */
 
-import type { AnyShape } from '@troupe/protocol';
-import type { InjectedBug } from '@troupe/sim';
 import {
   type Done,
   LOCK_RULES,
@@ -11,6 +9,8 @@ import {
   lockTable,
   type Ticket,
 } from '@troupe/lock';
+import type { AnyShape } from '@troupe/protocol';
+import type { InjectedBug } from '@troupe/sim';
 import type { LockObserved } from './audit.ts';
 import { lockSimulation, type Parts } from './lock.ts';
 import { server, type Table } from './node.ts';

@@ -3,11 +3,11 @@
  * pause, lose their connections and send stale writes. All clocks drift.
  */
 
+import { FencingGuard, LOCK_RULES, lockTable } from '@troupe/lock';
 import { type AnyShape, ticks } from '@troupe/protocol';
 import { machineOf } from '@troupe/raft';
 import { memberMachine } from '@troupe/replication';
 import { defineSimulation, type Simulation, type View } from '@troupe/sim';
-import { FencingGuard, LOCK_RULES, lockTable } from '@troupe/lock';
 import { type BackendName, type LockObserved, PROPERTIES, SITUATIONS } from './audit.ts';
 import { type ClientParts, SAFETY_TICKS, SESSION_TICKS, useLocks } from './clients.ts';
 import { raftOrServer, server, type Table } from './node.ts';

@@ -1,8 +1,8 @@
 /** A simulated node: a member of the embedded Raft group, or an independent server that syncs every command. */
 
+import type { LockCommand, LockResult, LockTable, lockTable } from '@troupe/lock';
 import type { AnyShape, Core, RequestId, Shape, Ticks } from '@troupe/protocol';
 import { type LogIndex, type RaftOptions, raft } from '@troupe/raft';
-import type { LockCommand, LockResult, LockTable, lockTable } from '@troupe/lock';
 
 /** The lock table, which an injected bug may replace. */
 export type Table = typeof lockTable;

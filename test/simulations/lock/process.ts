@@ -3,10 +3,10 @@
  * pauses, a drifting clock, partitions, and requests and replies that are delayed, reordered or lost.
  */
 
+import type { LockScheduler } from '@troupe/lock';
 import type { AnyShape, NodeId, RequestId } from '@troupe/protocol';
 import { schedulerOf } from '@troupe/replication/sim';
 import type { ClientWorld } from '@troupe/sim';
-import type { LockScheduler } from '@troupe/lock';
 
 /** The drift of every clock. The difference between two clocks stays within the client's margin of 1%. */
 export const DRIFT_PER_MILLION = 4_000;

@@ -1,10 +1,10 @@
 /** Known mistakes in membership protocols, which the simulation must find. */
 
+import { type Member, type Swim, type SwimMessage, survives, swim } from '@troupe/membership';
+import { swimWith } from '@troupe/membership/testing';
 import type { Core } from '@troupe/protocol';
 import { mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import { swimWith } from '@troupe/membership/testing';
-import { type Member, type Swim, type SwimMessage, survives, swim } from '@troupe/membership';
 import type { MembershipObserved } from './properties.ts';
 import { type Scripted, scripted } from './scripted.ts';
 

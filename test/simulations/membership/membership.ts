@@ -3,9 +3,9 @@
  * continues with a long split, a slow member, or neither. It also draws the split-brain resolver.
  */
 
+import { type Resolver, swim } from '@troupe/membership';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type ClientWorld, type DrawOption, defineSimulation } from '@troupe/sim';
-import { type Resolver, swim } from '@troupe/membership';
 import { always, eventually, FAULTS_END, type MembershipObserved, observer, sometimes } from './properties.ts';
 import { type Script, type Scripted, scripted } from './scripted.ts';
 

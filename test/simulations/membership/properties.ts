@@ -1,8 +1,8 @@
 /** The guarantees of membership, as properties of a simulation. */
 
+import { isLive, type Member } from '@troupe/membership';
 import type { NodeId } from '@troupe/protocol';
 import type { Observer, Properties, View } from '@troupe/sim';
-import { isLive, type Member } from '@troupe/membership';
 import { isAcross, isDuring, type Script, type Scripted, type ScriptedState } from './scripted.ts';
 
 /** The simulator's random faults end at this tick. From then on, every message arrives within two ticks. */

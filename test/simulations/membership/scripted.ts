@@ -3,8 +3,8 @@
  * own partitions overlap and are hidden from properties, so they cannot show which side should survive.
  */
 
-import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
 import { isLive, type Swim, type SwimMessage, type SwimOptions, type SwimState } from '@troupe/membership';
+import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
 
 /** Something that affects the listed members from tick `from` until tick `until`. */
 export interface Episode {

@@ -1,13 +1,13 @@
 /** Clients that append to one list and read it, through the shipped Paxos client. */
 import type { MicroOperation, Transaction } from '@troupe/check';
+import type { MultiPaxos, PaxosReply, PaxosRequest } from '@troupe/paxos';
+import { PaxosGroup } from '@troupe/paxos/service';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { answerOf } from '@troupe/replication';
 import { ask, keepWriting, schedulerOf } from '@troupe/replication/sim';
 import type { Outcome } from '@troupe/service-kit';
 import type { ClientWorld } from '@troupe/sim';
 import { plainFromBytes, plainToBytes, type StateMachine } from '@troupe/state-machine';
-import type { MultiPaxos, PaxosReply, PaxosRequest } from '@troupe/paxos';
-import { PaxosGroup } from '@troupe/paxos/service';
 
 type World = ClientWorld<MultiPaxos>;
 

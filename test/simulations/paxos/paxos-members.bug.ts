@@ -1,8 +1,9 @@
 /** Known mistakes in the member changes of Paxos, which the simulator must find. */
+
+import { type MultiPaxos, multiPaxos } from '@troupe/paxos';
 import type { Core } from '@troupe/protocol';
 import type { InjectedBug } from '@troupe/sim';
 import { epochIn } from '../../../packages/more-protocols/paxos/src/core/multi/epochs.ts';
-import { type MultiPaxos, multiPaxos } from '@troupe/paxos';
 import type { PaxosObserved } from './paxos.ts';
 
 type PaxosBug = InjectedBug<MultiPaxos, PaxosObserved>;

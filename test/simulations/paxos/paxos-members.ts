@@ -1,10 +1,11 @@
 /** Multi-Paxos under the faults of `paxos`, while two operators add and remove members. Removed members keep running. */
+
+import type { MultiPaxos } from '@troupe/paxos';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { ask } from '@troupe/replication/sim';
 import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
 import { epochIn, isVoting } from '../../../packages/more-protocols/paxos/src/core/multi/epochs.ts';
 import { epochOf } from '../../../packages/more-protocols/paxos/src/core/multi/log.ts';
-import type { MultiPaxos } from '@troupe/paxos';
 import { runClients } from './clients.ts';
 import paxos, { type PaxosObserved } from './paxos.ts';
 

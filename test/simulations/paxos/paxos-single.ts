@@ -1,9 +1,9 @@
 /** Single-decree Paxos under loss, partitions, crashes and failing disks. Every node proposes its own name. */
 
+import { type SingleDecreePaxos, singleDecreePaxos } from '@troupe/paxos';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { ask } from '@troupe/replication/sim';
 import { defineSimulation } from '@troupe/sim';
-import { type SingleDecreePaxos, singleDecreePaxos } from '@troupe/paxos';
 
 /** The simulation that `troupe sim paxos-single` runs. It observes every value that was reported as chosen. */
 export default defineSimulation<SingleDecreePaxos<NodeId>, Set<NodeId>>({

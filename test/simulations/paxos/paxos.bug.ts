@@ -1,10 +1,10 @@
 /** Known Paxos bugs, which the simulator must find. */
 
+import { type MultiPaxos, multiPaxos } from '@troupe/paxos';
+import { multiPaxosWith, RULES, type Rules } from '@troupe/paxos/testing';
 import type { Core } from '@troupe/protocol';
 import { mutate } from '@troupe/protocol/testing';
 import type { InjectedBug } from '@troupe/sim';
-import { multiPaxosWith, RULES, type Rules } from '@troupe/paxos/testing';
-import { type MultiPaxos, multiPaxos } from '@troupe/paxos';
 import type { PaxosObserved } from './paxos.ts';
 
 type PaxosBug = InjectedBug<MultiPaxos, PaxosObserved>;

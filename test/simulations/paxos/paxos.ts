@@ -3,13 +3,13 @@
  * the roles, the quorum sizes and the log limits. The shipped client appends to a list and reads it.
  */
 
+import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '@troupe/paxos';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { memberMachine } from '@troupe/replication';
 import { catchesUp, isStrictlySerializable } from '@troupe/replication/sim';
 import { type DrawOption, defineSimulation, type View } from '@troupe/sim';
 import { WELL_FORMED } from '@troupe/sim/internal';
 import { machineOf } from '@troupe/state-machine';
-import { type MultiPaxos, multiPaxos, type PaxosOptions, type Slot } from '@troupe/paxos';
 import { appender, type FinalRequest, runClients } from './clients.ts';
 
 /** The facts about a run that the properties of Multi-Paxos need. */

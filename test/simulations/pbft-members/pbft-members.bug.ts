@@ -1,11 +1,12 @@
 /** Known mistakes in the member changes of PBFT, which the simulator must find. */
+
+import { RULES, standInCryptography } from '@troupe/pbft/testing';
 import type { Core, Event } from '@troupe/protocol';
 import type { InjectedBug } from '@troupe/sim';
 import { decode, encodeFrame, isAuthentic } from '../../../packages/protocols/pbft/src/core/frames.ts';
 import { inEpoch } from '../../../packages/protocols/pbft/src/core/membership.ts';
 import { isSigned } from '../../../packages/protocols/pbft/src/core/messages.ts';
 import { epochIn } from '../../../packages/protocols/pbft/src/core/state.ts';
-import { RULES, standInCryptography } from '@troupe/pbft/testing';
 import type { PbftObserved } from '../../../packages/protocols/pbft/src/sim/observer.ts';
 import { type SimulatedPbft, simulatedCore } from '../../../packages/protocols/pbft/src/sim/replicas.ts';
 

@@ -2,16 +2,27 @@
  * PBFT under the faults of `pbft`, while two operators add and remove members. Clients begin with the founders alone,
  * removed replicas keep running, and one node is Byzantine in every epoch that has it.
  */
+
+import { type GroupOptions, type Pbft, PbftClient } from '@troupe/pbft';
+import { BEHAVIOURS, standInCryptography } from '@troupe/pbft/testing';
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
-import { encodeMembers, encodeStop, epochOf, inEpoch, stopDigest } from '../../../packages/protocols/pbft/src/core/membership.ts';
+import {
+  encodeMembers,
+  encodeStop,
+  epochOf,
+  inEpoch,
+  stopDigest,
+} from '../../../packages/protocols/pbft/src/core/membership.ts';
 import { epochIn } from '../../../packages/protocols/pbft/src/core/state.ts';
-import { BEHAVIOURS, standInCryptography } from '@troupe/pbft/testing';
-import { type GroupOptions, type Pbft, PbftClient } from '@troupe/pbft';
 import { follow, SAFETY_TICKS, startClients } from '../../../packages/protocols/pbft/src/sim/clients.ts';
 import { simulatedMachine } from '../../../packages/protocols/pbft/src/sim/machine.ts';
 import { observer, type PbftObserved, SAFETY_PROPERTIES } from '../../../packages/protocols/pbft/src/sim/observer.ts';
-import { replicaOptions, type SimulatedPbft, simulatedCore } from '../../../packages/protocols/pbft/src/sim/replicas.ts';
+import {
+  replicaOptions,
+  type SimulatedPbft,
+  simulatedCore,
+} from '../../../packages/protocols/pbft/src/sim/replicas.ts';
 
 type PbftView = View<SimulatedPbft, PbftObserved>;
 type World = ClientWorld<SimulatedPbft>;

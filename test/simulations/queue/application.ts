@@ -3,10 +3,10 @@ import { defineActor, type System } from '@troupe/actors';
 import { currentProcess } from '@troupe/actors/host';
 import * as entity from '@troupe/entity';
 import { isTroupeError } from '@troupe/protocol';
+import * as queue from '@troupe/queue';
 import { type ClientOwner, clientHost } from '@troupe/service-kit';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
-import * as queue from '@troupe/queue';
 import type { Run } from './run.ts';
 
 /** What a message makes its handler do. `fatal` ends a worker thread, and `stuck` never ends its first attempt. */

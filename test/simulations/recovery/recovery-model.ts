@@ -7,9 +7,9 @@ import { nats } from '@troupe/nats';
 import type { SimulatedProcess } from '@troupe/sim';
 import { createSystem } from '@troupe/threads';
 import type { AnyWorkflow, Workflows } from '@troupe/workflow';
+import { useInstantTurns } from '../instant-turns.ts';
 import { PROGRAMMING_ERROR } from '../log-watch.ts';
 import { codeOf, type Model, type Run } from '../model/run.ts';
-import { useInstantTurns } from '../instant-turns.ts';
 import { AttemptRules, type Disturbance } from './attempt-rules.ts';
 import {
   type Attempt,

@@ -1,7 +1,7 @@
 /** Predicts `compareReplicas`, health and the log from the true states of replicas that diverge, lag and fail. */
 import { Refusal, type System } from '@troupe/actors';
-import { codeOf, type Run } from '../model/run.ts';
 import { takeLogs } from '../episodes.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { FORMATS, type Format, machineOf, newShape, Probe, type State } from './faulty-machines.ts';
 import { type Replica, Replicas, type Request } from './replica.ts';
 

@@ -5,8 +5,8 @@
 import { getEventListeners } from 'node:events';
 import { type Attempt, Dispatcher, type PendingCall } from '@troupe/replication';
 import { BATCH_BYTES_MAX, OUTSTANDING_BYTES_MAX } from '@troupe/replication/internal';
-import type { Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
+import type { Run } from '../model/run.ts';
 import { ERRORS, kindOf, ModelGroup, REPLICAS } from './model-group.ts';
 
 interface Call {

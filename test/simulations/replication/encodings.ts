@@ -9,9 +9,9 @@ import {
   sizeOfBlock,
 } from '@troupe/replication';
 import { keyValue } from '@troupe/state-machine';
+import { attempt } from '../episodes.ts';
 import { newValue } from '../model/groups/subject.ts';
 import type { Run } from '../model/run.ts';
-import { attempt } from '../episodes.ts';
 
 type Item = readonly [number: number, value: unknown];
 

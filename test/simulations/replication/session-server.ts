@@ -10,8 +10,8 @@ import {
 } from '@troupe/replication';
 import { ANSWERS_BYTES_MAX } from '@troupe/replication/internal';
 import { plainFromBytes, plainSize, plainToBytes, type Sessions, type StateMachine } from '@troupe/state-machine';
-import type { Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
+import type { Run } from '../model/run.ts';
 import { ModelGroup, REPLICAS } from './model-group.ts';
 
 export type Request = { readonly entries: readonly ProposedEntry[] } | { readonly queries: readonly unknown[] };

@@ -5,9 +5,9 @@
 import type { TroupeError } from '@troupe/protocol';
 import { answerOf, Proposer, Reader } from '@troupe/replication';
 import { plainSize } from '@troupe/state-machine';
+import { attempt } from '../episodes.ts';
 import { newValue } from '../model/groups/subject.ts';
 import type { Run } from '../model/run.ts';
-import { attempt } from '../episodes.ts';
 import { nonPlainValue } from './encodings.ts';
 import { ERRORS, kindOf } from './model-group.ts';
 import { type Request, ROUND_TRIP, SESSION_LIFETIME, SessionServer } from './session-server.ts';

@@ -3,8 +3,8 @@ import type { TroupeError } from '@troupe/protocol';
 import { type KeyRange, type KeyValueReplicas, KeyValueStore, pollAnswers } from '@troupe/replication';
 import type { RequestOptions } from '@troupe/service-kit';
 import { type KeyValueChange, type KeyValueQuery, keyValue } from '@troupe/state-machine';
-import { collect, type Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
+import { collect, type Run } from '../model/run.ts';
 import { ERRORS, kindOf } from './model-group.ts';
 
 const KEYS = ['', 'a', 'a\uffff', 'a\uffffb', 'ab', 'ac', 'b', '\uffff', '\uffff\uffff'];

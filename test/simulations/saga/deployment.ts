@@ -5,7 +5,14 @@
  */
 import { type Core, clonePlain, type Effects, type Event, type NodeId, type Shape, type Ticks } from '@troupe/protocol';
 import { retryDelay } from '@troupe/protocol/internal';
-import type { AttemptOutcome, Invocation, Orchestrator, OrchestratorOptions, SagaRecord, SagaWrite } from '@troupe/saga';
+import type {
+  AttemptOutcome,
+  Invocation,
+  Orchestrator,
+  OrchestratorOptions,
+  SagaRecord,
+  SagaWrite,
+} from '@troupe/saga';
 import {
   applyChange,
   type Change,

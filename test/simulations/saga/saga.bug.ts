@@ -1,7 +1,6 @@
 /** Injected bugs in the saga orchestrator, its shared log and the participant's barrier. The simulator must find them. */
 import type { Core } from '@troupe/protocol';
 import { type Mutation, mutate } from '@troupe/protocol/testing';
-import type { InjectedBug } from '@troupe/sim';
 import {
   type AttemptProgress,
   applyToSharedLog,
@@ -11,6 +10,7 @@ import {
   SAGA_RULES,
   type SagaRules,
 } from '@troupe/saga';
+import type { InjectedBug } from '@troupe/sim';
 import { type Deployment, deployment } from './deployment.ts';
 import type { SagaObserved } from './saga.ts';
 import { SERVICE_CODE, type ServiceCode } from './services.ts';

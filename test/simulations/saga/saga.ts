@@ -5,8 +5,8 @@
  * The properties compare the log with the effects at the participant.
  */
 import type { NodeId } from '@troupe/protocol';
-import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
 import { isFinished, orchestrator, type RetryPolicy, type SagaPlan, type SagaStatus } from '@troupe/saga';
+import { type ClientWorld, defineSimulation, type View } from '@troupe/sim';
 import { CRASHING_STEP, type Deployment, deployment } from './deployment.ts';
 import { SERVICE_CODE, type Work } from './services.ts';
 

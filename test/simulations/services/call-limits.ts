@@ -3,8 +3,8 @@ import { getEventListeners } from 'node:events';
 import { TroupeError } from '@troupe/protocol';
 import { isUnsendable, limitedCall, memberStatuses } from '@troupe/service-kit';
 import { CallRecord, hadNoEffect, limitStoreCall } from '@troupe/service-kit/internal';
-import type { Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
+import type { Run } from '../model/run.ts';
 
 /** The first of the work, the timeout and the signal decides. Concurrent calls share the signal. */
 export async function limitsEpisode(run: Run): Promise<void> {

@@ -1,8 +1,8 @@
 /** The timers and hooks of a client run exactly until they are cancelled, or until their owner ends. */
 import { type Cancel, clientHost, Lifetime } from '@troupe/service-kit';
 import { createSystem } from '@troupe/threads';
-import { codeOf, type Run } from '../model/run.ts';
 import { takeLogs } from '../episodes.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { HandleOwner, SETTLE, spawnOwner } from './handles.ts';
 
 export async function hostEpisode(run: Run): Promise<void> {

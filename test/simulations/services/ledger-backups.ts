@@ -1,8 +1,8 @@
 /** Backs up a service from `defineService` while its logs are compacted, its disk fails and other backups compete. */
 import type { System } from '@troupe/actors';
 import { PAGE_BYTES } from '@troupe/service-kit';
-import { codeOf, type Run } from '../model/run.ts';
 import { takeLogs } from '../episodes.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { Ledger } from './ledger.ts';
 import { LedgerGroup, MEMBERS } from './ledger-group.ts';
 

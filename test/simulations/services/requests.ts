@@ -4,8 +4,8 @@ import type { System } from '@troupe/actors';
 import { type AnyShape, type NodeId, TroupeError } from '@troupe/protocol';
 import { clientHost, Lifetime, seriesOf } from '@troupe/service-kit';
 import { CoreHandle, Members } from '@troupe/service-kit/internal';
-import { codeOf, type Run } from '../model/run.ts';
 import { ManualClock } from '../manual-clock.ts';
+import { codeOf, type Run } from '../model/run.ts';
 
 const MEMBERS = [...'abc'] as NodeId[];
 const failure = (code: string, options = {}): Error => new TroupeError(`TROUPE_${code}`, code, options);

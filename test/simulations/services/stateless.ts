@@ -2,8 +2,8 @@
 import { memberName, type System } from '@troupe/actors';
 import type { AnyShape, Core } from '@troupe/protocol';
 import { defineService, type Service } from '@troupe/service-kit';
-import { codeOf, type Run } from '../model/run.ts';
 import { attempt } from '../episodes.ts';
+import { codeOf, type Run } from '../model/run.ts';
 import { SETTLE } from './handles.ts';
 import { MEMBERS, NODES } from './ledger-group.ts';
 

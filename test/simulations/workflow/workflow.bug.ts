@@ -1,7 +1,7 @@
 /** Injected bugs, which the simulator must find. */
 
-import { type MutationBug, mutationBug } from '../../mutations.ts';
 import type { Turn } from '../../../packages/applications/workflow/src/history.ts';
+import { type MutationBug, mutationBug } from '../../mutations.ts';
 
 export const bugs: readonly MutationBug[] = [
   mutationBug('workflow-1', 'a replay delivers results in the order of the calls', {

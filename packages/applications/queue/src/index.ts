@@ -21,7 +21,7 @@ export {
 export { enqueue, publish } from './definition/message.ts';
 export type { QueueStats } from './entity/queue-entity.ts';
 export type { Schedule, ScheduleInfo } from './entity/schedules.ts';
-export { MessageRejection, MessageRetry, type MessageRetryOptions, QUEUE_ERRORS } from './errors.ts';
+export { MessageRejection, MessageRetry, type MessageRetryOptions } from './errors.ts';
 export type {
   CancelOptions,
   DeadLetterOptions,

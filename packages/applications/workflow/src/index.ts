@@ -3,7 +3,6 @@ export type { SqlTransaction } from '@troupe/entity/extension';
 export { type RetryOptions, StepRejection } from '@troupe/service-kit/internal';
 export type { BeginOptions, SendOptions } from './call-options.ts';
 export { defineWorkflow } from './define-workflow.ts';
-export { WORKFLOW_ERRORS } from './errors.ts';
 export type {
   AnyWorkflow,
   ChildOptions,
@@ -24,4 +23,4 @@ export type { ConcurrencyOptions, WorkflowOptions } from './options.ts';
 export type { PendingOperation, RunInfo, RunStatus } from './run-state.ts';
 export type { SavedRun } from './saved-runs.ts';
 export type { Schedule, ScheduleInfo } from './schedules.ts';
-export { type AttachOptions, attach, type StartOptions, start, startWorkflows } from './start.ts';
+export { type AttachOptions, attach, type StartOptions, start } from './start.ts';

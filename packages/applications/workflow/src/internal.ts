@@ -1,4 +1,7 @@
 export { tryRun } from './preflight.ts';
+export { Run } from './run/run.ts';
+export { WorkflowNode } from './run/workflow-node.ts';
+export { CURRENT_RULES } from './run-rules.ts';
 export { type RunState, STATUSES } from './run-state.ts';
 export { savedRuns } from './saved-runs.ts';
 export { workflowPart } from './start.ts';

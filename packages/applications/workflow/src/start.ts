@@ -81,9 +81,6 @@ export function workflowPart(workflows: readonly AnyWorkflow[]): Part<Workflows>
   };
 }
 
-/** The same function as `start`, for a program that imports it by name. */
-export const startWorkflows: typeof start = start;
-
 /**
  * Opens another handle to the workflows of this process, from any thread.
  *

@@ -1,2 +1,2 @@
-export { MACHINE_ID_DEFAULTS, type MachineIdOptions, MachineIds } from './machine-ids.ts';
+export { type MachineIdOptions, MachineIds } from './machine-ids.ts';
 export { type IdTime, SnowflakeIds, type SnowflakeIdsOptions } from './snowflake-ids.ts';

@@ -25,7 +25,7 @@ export interface MachineIdOptions {
 }
 
 /** The default options of `MachineIds`. */
-export const MACHINE_ID_DEFAULTS = { first: 0, count: 1_024, rest: 1_000 } as const satisfies MachineIdOptions;
+const MACHINE_ID_DEFAULTS = { first: 0, count: 1_024, rest: 1_000 } as const satisfies MachineIdOptions;
 
 interface MachineIdState {
   readonly rest: number;

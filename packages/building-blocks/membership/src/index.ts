@@ -1,17 +1,14 @@
-export { MEMBERSHIP_ERRORS, membershipError } from './core/errors.ts';
+export { membershipError } from './core/errors.ts';
 export { type Availability, LoadBalancer, type PickOptions } from './core/load-balancer.ts';
 export {
   isLive,
   MEMBERS_MAX,
-  METADATA_LENGTH_MAX,
   type Member,
   type MemberStatus,
-  NAME_LENGTH_MAX,
   type Profile,
 } from './core/member.ts';
 export type { SwimMessage } from './core/messages.ts';
 export {
-  PHI_DEFAULTS,
   PhiAccrualDetector,
   type PhiAccrualFailureDetector,
   type PhiSettings,

@@ -16,7 +16,7 @@ export {
 } from './backup/restore.ts';
 export type { CopyableTable } from './backup/table-backup.ts';
 export { writeBackup } from './backup/write-backup.ts';
-export { addCallerCheck, checkCaller } from './caller-checks.ts';
+export { checkCaller } from './caller-checks.ts';
 export type { GiveUpReason } from './calls/call-record.ts';
 export { cachedClient } from './client-cache.ts';
 export {
@@ -38,7 +38,7 @@ export {
 } from './define/define-service.ts';
 export type { MemberStatus } from './define/members.ts';
 export type { IndicationListener, Subscription } from './define/subscription.ts';
-export { createError, type ErrorFactory, SERVICE_ERRORS } from './errors.ts';
+export { createError, type ErrorFactory } from './errors.ts';
 export {
   findMembers,
   type GroupName,
@@ -62,7 +62,6 @@ export {
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
 export { listMember } from './groups/presence.ts';
 export { type MembersPlan, startMembers } from './groups/start-members.ts';
-export { mustLeaveNoStoreUnused } from './groups/unused-stores.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
 export { limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
 export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/invitations.ts';

@@ -1,5 +1,4 @@
 export {
-  BOUNDED_DEFAULTS,
   type BoundedOptions,
   type BoundedStamp,
   type BoundedState,
@@ -14,11 +13,8 @@ export {
 } from './bounded-clock.ts';
 export {
   type Clock,
-  COUNTER_MAX,
-  COUNTER_MERGED_MAX,
   isCounter,
   mergeCounts,
-  NODE_ID_LENGTH_MAX,
   nextCount,
   type Order,
 } from './clock.ts';
@@ -31,11 +27,9 @@ export {
   type VersionSet,
   writeVersion,
 } from './dotted-version-vector.ts';
-export { CLOCK_ERRORS } from './errors.ts';
 export {
   compareHybrid,
   HLC_COUNTER_MAX,
-  HYBRID_DEFAULTS,
   type HybridOptions,
   type HybridStamp,
   type HybridState,
@@ -45,7 +39,6 @@ export { compareLamport, type LamportStamp, type LamportState, lamportClock } fr
 export {
   compareMatrices,
   forgetNode,
-  MATRIX_ROWS_MAX,
   type MatrixStamp,
   type MatrixState,
   matrixClock,
@@ -74,7 +67,6 @@ export {
   isVector,
   mergeVectors,
   raiseFloor,
-  VECTOR_ENTRIES_MAX,
   type Vector,
   type VectorState,
   vectorClock,

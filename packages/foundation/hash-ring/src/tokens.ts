@@ -5,7 +5,7 @@ import { md5 } from './md5.ts';
 import type { WeightedMember } from './members.ts';
 
 /** The maximum number of virtual nodes in one ring. */
-export const TOKENS_MAX = 2 ** 21;
+const TOKENS_MAX = 2 ** 21;
 
 /** Tokens in ascending order. `owners[i]` is the index of the member that `positions[i]` belongs to. */
 export interface Tokens {

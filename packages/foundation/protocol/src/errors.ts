@@ -4,8 +4,7 @@ import type { ErrorCode } from './error.ts';
 export const PROTOCOL_ERRORS = {
   TROUPE_INVARIANT:
     'A protocol invariant was violated, because of a bug in the core or state restored from elsewhere. The node stops. Keep its history and replay it to find the cause.',
-  TROUPE_CORE_OPTIONS:
-    'A core or an operator received an invalid option. Correct the option that the message names. Each package exports its defaults as a constant.',
+  TROUPE_CORE_OPTIONS: 'A core or an operator received an invalid option. Correct the option that the message names.',
   TROUPE_CORE_FAILED:
     'An event was delivered to a core whose earlier step threw. The original error is in `cause`. Create a new driver from the durable records.',
   TROUPE_CORE_DRIVER:

@@ -5,12 +5,11 @@ export { type Brand, compareIds, type NodeId, nodeId, sortedIds, type Ticks, tic
 export { CLASS_NAME_MAX, type Class, type ClassCodec, classNamed, classOf, registerClass } from './classes.ts';
 export type { Core } from './core.ts';
 export { type CrashStop, crashStop } from './crash-stop.ts';
-export { CoreDriver, type DriverHost, type DriverSituation, IGNORE_REASONS_MAX } from './driver.ts';
+export { CoreDriver, type DriverHost, type DriverSituation } from './driver.ts';
 export { WAITING_SENDS_MAX } from './durability-gate.ts';
 export type { Effect, Effects } from './effects.ts';
 export { type ErrorCode, type ErrorDetails, isTroupeError, TroupeError } from './error.ts';
-export { type ErrorKind, kindOfCode } from './error-kind.ts';
-export { PROTOCOL_ERRORS } from './errors.ts';
+export type { ErrorKind } from './error-kind.ts';
 export type {
   AppliedEvent,
   Event,
@@ -24,7 +23,6 @@ export type {
   StartEvent,
   TimeoutEvent,
 } from './event.ts';
-export { EXCHANGES_MAX } from './exchange-queue.ts';
 export {
   type InstanceParts,
   inheritsNothing,
@@ -35,8 +33,6 @@ export {
 } from './instances.ts';
 export {
   type Instance,
-  KEY_LENGTH_MAX,
-  KEYED_DEFAULTS,
   type Keyed,
   type KeyedOptions,
   type KeyedRecord,

@@ -47,7 +47,7 @@ export interface KeyedOptions {
 }
 
 /** The default values of `KeyedOptions`. */
-export const KEYED_DEFAULTS: KeyedOptions = { instancesMax: 65_536, makeOnMessage: true, numbered: false };
+const KEYED_DEFAULTS: KeyedOptions = { instancesMax: 65_536, makeOnMessage: true, numbered: false };
 
 /** A request to a `keyed` core: forward a request to one instance, remove an instance, or retire a range of keys. */
 export type KeyedRequest<Request> =

@@ -58,21 +58,6 @@ export function delayLeft(policy: RetryPolicy, failures: number, retryAt: number
   return Math.max(0, Math.min(retryAt - now, retryDelay(policy, failures, 0)));
 }
 
-/** Returns how long an attempt may run, given how much of its timeout it used before a restart. */
-export function timeoutLeft({ timeout }: RetryPolicy, spent: number, { timeoutMin }: RecoveryTiming): number {
-  return Math.max(timeout - spent, Math.min(timeout, timeoutMin));
-}
-
-/**
- * Returns the delay until the progress of an attempt is stored again, or `Infinity` if that is not needed. The delays
- * double up to a quarter of the timeout, which is therefore the most that a crash forgets.
- */
-export function checkpointDelay(policy: RetryPolicy, elapsed: number, crashes: number, timing: RecoveryTiming): number {
-  const { timeout } = policy;
-  const delay = timeout === Infinity ? timeout : Math.max(timing.timeoutMin, Math.min(elapsed, Math.ceil(timeout / 4)));
-  return crashes === 0 ? delay : Math.min(delay, timing.probation - elapsed);
-}
-
 /** Counts a crash that interrupted an attempt. Returns `null` if the attempt causes the crashes and must be parked. */
 export function afterCrash(progress: AttemptProgress): AttemptProgress | null {
   const crashes = progress.crashes + 1;

@@ -15,7 +15,7 @@ export interface EventuallyPerfectOptions extends GroupOptions {
   readonly periodTicksMax?: Ticks;
 }
 /** The default ratio of `periodTicksMax` to `periodTicks`. */
-export const PERIOD_GROWTH_MAX = 1_000;
+const PERIOD_GROWTH_MAX = 1_000;
 
 /** @internal */
 interface EventuallyPerfectState {

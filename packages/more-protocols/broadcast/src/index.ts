@@ -22,16 +22,13 @@ export {
   type EventuallyPerfectFailureDetector,
   type EventuallyPerfectOptions,
   eventuallyPerfectFailureDetector,
-  PERIOD_GROWTH_MAX,
 } from './eventually-perfect-failure-detector.ts';
 export type { CrashIndication, HeartbeatMessage, SuspicionIndication, TrustIndication } from './failure-detector.ts';
 export { type FifoBroadcast, type FifoEnvelope, fifoBroadcast } from './fifo-broadcast.ts';
 export { type FixedSequencerBroadcast, fixedSequencerBroadcast, type Placed } from './fixed-sequencer-broadcast.ts';
 export type { BroadcastIndication, BroadcastRequest, Envelope, GroupOptions } from './group.ts';
-export { type LazyReliableBroadcast, lazyReliableBroadcast, RETAINED_MAX } from './lazy-reliable-broadcast.ts';
+export { type LazyReliableBroadcast, lazyReliableBroadcast } from './lazy-reliable-broadcast.ts';
 export {
-  EPOCHS_AHEAD_MAX,
-  EPOCHS_MAX,
   type EpochChangeMessage,
   type LeaderBasedEpochChange,
   leaderBasedEpochChange,
@@ -53,10 +50,7 @@ export {
   type PerfectLinkModel,
   type PerfectLinkOptions,
   perfectLink,
-  RETRANSMIT_BATCH,
-  RETRANSMIT_TICKS,
   UNACKNOWLEDGED_MAX,
-  WINDOW_MAX,
 } from './perfect-link.ts';
 export { AHEAD_MAX } from './sequence-set.ts';
 export { causal, consensus, fifo, leadership, reliable, sequenced, totalOrder, uniform } from './stacks.ts';
@@ -66,17 +60,14 @@ export {
   type TokenRingReply,
   type TokenRingRequest,
   tokenRing,
-  WAITING_MAX,
 } from './token-ring.ts';
 export {
   BATCH_MAX,
   type Batch,
   type TotalOrderBroadcast,
   totalOrderBroadcast,
-  UNORDERED_MAX,
 } from './total-order-broadcast.ts';
 export {
-  PENDING_MAX,
   type UniformReliableBroadcast,
   uniformReliableBroadcast,
 } from './uniform-reliable-broadcast.ts';

@@ -12,7 +12,7 @@ import {
 import { addSequence, createSequenceSet, isTooFarAhead, type SequenceSet } from './sequence-set.ts';
 
 /** The number of each sender's latest messages that `lazyReliableBroadcast` keeps, to relay if that sender crashes. */
-export const RETAINED_MAX = 4_096;
+const RETAINED_MAX = 4_096;
 
 interface Sender {
   crashed: boolean;

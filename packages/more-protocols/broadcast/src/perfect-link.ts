@@ -39,7 +39,7 @@ export interface PerfectLinkOptions extends GroupOptions {
   readonly retransmitTicks?: Ticks;
 }
 /** The default value of `retransmitTicks`. */
-export const RETRANSMIT_TICKS: Ticks = ticks(10);
+const RETRANSMIT_TICKS: Ticks = ticks(10);
 
 /** The failure model that `perfectLink` assumes. */
 export interface PerfectLinkModel {

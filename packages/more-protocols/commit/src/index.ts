@@ -1,4 +1,3 @@
-export { WAITING_MAX } from './core/coordinator.ts';
 export type {
   CommitDurable,
   CommitIndication,

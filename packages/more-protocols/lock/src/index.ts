@@ -12,7 +12,7 @@ export type {
   Released,
   Ticket,
 } from './core/backend.ts';
-export { isPermanent, LOCK_ERRORS, type LockErrorCode, lockError, unavailable } from './core/errors.ts';
+export { isPermanent, type LockErrorCode, lockError, unavailable } from './core/errors.ts';
 export { type Fence, FencingGuard } from './core/guard.ts';
 export { type Completion, Lease, type LeaseHost, type LeaseListener, notOwner, timedOut } from './core/lease.ts';
 export { type QuorumOptions, quorumBackend } from './core/quorum.ts';

@@ -22,7 +22,6 @@ export {
   type Value,
 } from './core/data/operations.ts';
 export {
-  DHT_DEFAULTS,
   type DhtOptions,
   type DhtSettings,
   PARTITION_STRATEGIES,
@@ -37,7 +36,7 @@ export {
   type Meta,
   recordsOf,
 } from './core/data/records.ts';
-export { DHT_ERRORS, type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
+export { type DhtErrorCode, errorOf, type Failure } from './core/errors.ts';
 export { dht } from './core/member/dht.ts';
 export type { DirectReply, DirectRequest } from './core/messages/direct-requests.ts';
 export type { DhtMessage } from './core/messages/messages.ts';

@@ -1,9 +1,7 @@
 export { PbftClient, type PbftClientOptions, type PbftOutcome } from './core/client.ts';
 export type { Cryptography, Verifier } from './core/cryptography.ts';
-export { type PbftDurable, type PbftRecord, RECORD_VERSION } from './core/durable.ts';
+export type { PbftDurable, PbftRecord } from './core/durable.ts';
 export { verifyEquivocation } from './core/equivocation.ts';
-export { PBFT_ERRORS } from './core/errors.ts';
-export { REQUESTS_IN_FLIGHT_MAX } from './core/messages.ts';
 export {
   type Authentication,
   type GroupOptions,

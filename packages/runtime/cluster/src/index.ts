@@ -8,13 +8,11 @@ export {
   isFlushed,
   type Packet,
   receive,
-  reset,
   type Segment,
   tick,
   write,
 } from './core/association.ts';
 export {
-  abandon,
   createMembership,
   type Heartbeat,
   type LogEntry,
@@ -25,6 +23,5 @@ export {
   onHeartbeat,
   onLogResult,
   onTick,
-  PROCESSES_MAX,
   type View,
 } from './core/membership.ts';

@@ -9,6 +9,3 @@ export const CODEC_ERRORS = {
   TROUPE_CODEC_REENTERED:
     'A getter or a reference hook sent a value while another value was being copied or encoded. Compute such properties before sending.',
 } as const;
-
-/** An error code of `@troupe/codec`. */
-export type CodecErrorCode = keyof typeof CODEC_ERRORS;

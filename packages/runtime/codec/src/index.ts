@@ -1,11 +1,9 @@
 export { isPlainMessagePack } from './bytes/plain-message-pack.ts';
-export { SHAPES_MAX } from './bytes/wire.ts';
 export { keepTextOutOfCode } from './code-generation.ts';
 export { Copier, type CopierOptions } from './copy/copier.ts';
 export { Decoder, type DecoderOptions } from './decode/decoder.ts';
 export { ENCODER_DEFAULTS, Encoder, type EncoderOptions } from './encode/encoder.ts';
 export type { AnnouncementLog } from './encode/encoder-shapes.ts';
-export { CODEC_ERRORS, type CodecErrorCode } from './errors.ts';
 export type { HiddenClasses, SetFlags } from './values/hidden-classes.ts';
 export { type InspectionUtil, type ReferenceHook, type ValueInspector, valueInspector } from './values/inspector.ts';
 export { type Moved, move, share } from './values/marks.ts';

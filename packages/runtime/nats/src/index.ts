@@ -7,5 +7,5 @@ export type {
   GroupWithoutMajority,
   ProcessStatus,
 } from '@troupe/cluster/internal';
-export { CLUSTER_ERRORS, clusterStatus, nats } from './nats.ts';
+export { clusterStatus, nats } from './nats.ts';
 export type { NatsConnectionOptions, NatsOptions, NatsTlsOptions } from './options.ts';

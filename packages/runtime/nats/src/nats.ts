@@ -5,17 +5,12 @@ import {
   type ClusterProcessOptions,
   type ClusterStatus,
   type ClusterStatusChecks,
-  CLUSTER_ERRORS as COMMON_ERRORS,
   clusterOption,
   readStatus,
 } from '@troupe/cluster/internal';
 import { natsBroker } from './client/nats-broker.ts';
-import { NATS_ERRORS } from './errors.ts';
 import { type NatsConnectionOptions, type NatsOptions, settingsOf } from './options.ts';
 import { WORKER_MODULE } from './worker-network.ts';
-
-/** The error codes of a cluster on NATS, each with its cause and remedy. */
-export const CLUSTER_ERRORS: typeof COMMON_ERRORS & typeof NATS_ERRORS = { ...COMMON_ERRORS, ...NATS_ERRORS };
 
 /**
  * Makes a system one process of a cluster that communicates over NATS. Pass the result to `createSystem` as `cluster`.

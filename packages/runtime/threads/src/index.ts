@@ -1,12 +1,10 @@
 export type { ComputePoolOptions } from './compute/pool-options.ts';
-export { THREAD_ERRORS, type ThreadErrorCode, threadError } from './errors.ts';
-export { jsonLogger, LOG_LEVELS } from './host/log.ts';
-export { type NodeHost, nodeHost } from './host/node-host.ts';
-export { loadModule, mustNotBeNode } from './host/node-thread.ts';
-export { type NodeOptions, type NodesOption, ringBytesOption } from './nodes/node-options.ts';
+export type { ThreadErrorCode } from './errors.ts';
+export { jsonLogger } from './host/log.ts';
+export type { NodeHost } from './host/node-host.ts';
+export type { NodeOptions, NodesOption } from './nodes/node-options.ts';
 export { mustBeSupported } from './runtime/node-version.ts';
 export { ThreadGate } from './runtime/thread-gate.ts';
 export { type CreateOptions, createSystem } from './system/create-system.ts';
-export { type InlineOptions, inlineSystem } from './system/inline-system.ts';
-export { drainOnSigterm } from './system/process-exit.ts';
+export type { InlineOptions } from './system/inline-system.ts';
 export { type ThreadedOptions, threadedSystem } from './system/threaded-system.ts';

@@ -1,2 +1,1 @@
-export { BUNDLER_ERRORS } from './errors.ts';
 export { type TroupePlugin, troupePlugin } from './plugin.ts';

@@ -1,3 +1,2 @@
-export { INSPECTOR_ERRORS } from './errors.ts';
 export { allowInspector, type Inspector, inspect } from './inspect.ts';
 export type { AccessOptions, InspectOptions, RedactSubject } from './options.ts';

@@ -1,8 +1,5 @@
 /** Clients that read and append to lists in the store groups. Some transactions also include hook participants. */
 import type { MicroOperation, Transaction } from '@troupe/check';
-import { type AnyShape, type NodeId, ticks } from '@troupe/protocol';
-import { ask } from '@troupe/replication/sim';
-import type { ClientWorld } from '@troupe/sim';
 import {
   type CommitProtocol,
   type RunReply,
@@ -11,6 +8,9 @@ import {
   TransactionBuffer,
   type Versioned,
 } from '@troupe/commit';
+import { type AnyShape, type NodeId, ticks } from '@troupe/protocol';
+import { ask } from '@troupe/replication/sim';
+import type { ClientWorld } from '@troupe/sim';
 import { COORDINATORS, LOG, roleOf } from './nodes.ts';
 
 export interface Workload {

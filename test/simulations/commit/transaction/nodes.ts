@@ -5,17 +5,6 @@
  */
 
 import {
-  type AnyShape,
-  type Core,
-  type Effects,
-  type NodeId,
-  type RequestId,
-  type Shape,
-  ticks,
-} from '@troupe/protocol';
-import { mutate } from '@troupe/protocol/testing';
-import type { LogIndex, StateMachine } from '@troupe/state-machine';
-import {
   type CoordinatorCall,
   decisionLog,
   type StoreQuery,
@@ -26,6 +15,17 @@ import {
   transactionCoordinator,
   transactionParticipant,
 } from '@troupe/commit';
+import {
+  type AnyShape,
+  type Core,
+  type Effects,
+  type NodeId,
+  type RequestId,
+  type Shape,
+  ticks,
+} from '@troupe/protocol';
+import { mutate } from '@troupe/protocol/testing';
+import type { LogIndex, StateMachine } from '@troupe/state-machine';
 
 export type Role = 'coordinator' | 'log' | 'store' | 'participant';
 

@@ -1,8 +1,8 @@
 /** Follows every transaction through the log, the participants and the replies to clients. */
 import type { Transaction } from '@troupe/check';
+import type { Decision, DecisionResult, ParticipantReply, RunReply, TransactionId } from '@troupe/commit';
 import type { AnyShape, NodeId } from '@troupe/protocol';
 import type { Observer } from '@troupe/sim';
-import type { Decision, DecisionResult, ParticipantReply, RunReply, TransactionId } from '@troupe/commit';
 import type { HookEvent } from './nodes.ts';
 
 /** The facts about a run that the properties of the transaction simulations need. */

@@ -28,5 +28,6 @@ export function orderError(requests: Requests | undefined, origin: OrderedOrigin
   return outOfOrder();
 }
 
+/** Returns the error of a call whose predecessor has not been applied. */
 export const outOfOrder = (): Error =>
   entityError('TROUPE_ENTITY_OUT_OF_ORDER', 'The call was not run, because an earlier one has not been applied.');

@@ -10,7 +10,7 @@ const RETENTION = 600_000;
 /** The time that saved work may take beyond its delay to be tried again. */
 const RETRY_MARGIN = 10_000;
 /** The needs that were met longest ago are dropped first. */
-export const NEEDS_MAX: Threshold = threshold('entity.needs.needsMax', 64, [2, 5]);
+const NEEDS_MAX: Threshold = threshold('entity.needs.needsMax', 64, [2, 5]);
 
 interface Entry {
   readonly need: Need;

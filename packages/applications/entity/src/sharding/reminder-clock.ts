@@ -11,7 +11,7 @@ import type { DueEntity, EntityStore } from '../store/entity-store.ts';
 import { POSTPONE } from './store-client.ts';
 
 /** The most entities that are woken concurrently, so that reminders do not flood the system after downtime. */
-export const WAKES_MAX: Threshold = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
+const WAKES_MAX: Threshold = threshold('entity.reminder-clock.wakesMax', 64, [1, 2, 5]);
 /** How long an entity whose node does not answer counts towards `WAKES_MAX`, in milliseconds. */
 const SLOT_TIMEOUT = 1_000;
 /** The delay after a failure, and the longest sleep, which bounds the effect of a change of the wall clock. */

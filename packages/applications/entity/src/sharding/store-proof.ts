@@ -15,7 +15,7 @@ import type { Peers } from './peers.ts';
 
 const TIMEOUT = 2_000;
 /** The most owners of shards that are asked. */
-export const WITNESSES_MAX: Threshold = threshold('entity.store-proof.witnessesMax', 3, [1, 2]);
+const WITNESSES_MAX: Threshold = threshold('entity.store-proof.witnessesMax', 3, [1, 2]);
 const FORMAT = Uint8Array.of(1);
 
 const ownsShards = ({ hosts }: PeerStatus): boolean => hosts.some(({ leases }) => leases.length > 0);

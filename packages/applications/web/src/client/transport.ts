@@ -90,7 +90,7 @@ async function* eventsOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
 }
 
 /** Decodes the `{ json, meta }` of oRPC. Returns undefined for any other text. */
-export function bodyOf(text: string): unknown {
+function bodyOf(text: string): unknown {
   try {
     const { json, meta = [] } = JSON.parse(text);
     return serializer.deserialize(json, meta);

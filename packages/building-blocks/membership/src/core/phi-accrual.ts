@@ -21,7 +21,7 @@ export interface PhiSettings {
 }
 
 /** The default settings. */
-export const PHI_DEFAULTS: PhiSettings = {
+const PHI_DEFAULTS: PhiSettings = {
   heartbeatInterval: 1_000,
   threshold: 8,
   windowSize: 200,

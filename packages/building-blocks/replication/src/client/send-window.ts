@@ -4,7 +4,7 @@ import { threshold } from '@troupe/protocol/internal';
 import type { PendingCall } from './pending-call.ts';
 
 /** Calls in flight. This is below the number of replies that a session keeps. */
-export const OUTSTANDING_MAX = threshold('replication.send-window.outstandingMax', 8_192, [2, 5]);
+const OUTSTANDING_MAX = threshold('replication.send-window.outstandingMax', 8_192, [2, 5]);
 /**
  * Bytes in flight. Without this limit, a burst of large commands is rejected and resent again and again, and the replicas spend
  * all their time receiving it.

@@ -32,7 +32,7 @@ export async function warnOfUnusedStores(
  *
  * @throws (rejects) TROUPE_GROUP_MISMATCH, TROUPE_STORAGE_FAILED
  */
-export async function mustLeaveNoStoreUnused(
+async function mustLeaveNoStoreUnused(
   host: ClientHost,
   { protocol, group, placement, storage, openVolume }: Omit<GroupPlan, 'volumes' | 'createStores'>,
 ): Promise<void> {

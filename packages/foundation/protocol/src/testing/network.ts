@@ -32,7 +32,7 @@ export interface NetworkFaults {
 }
 
 /** The default, fault-free settings: every message and every persist takes one tick. */
-export const CALM: NetworkFaults = {
+const CALM: NetworkFaults = {
   delayMax: 1,
   lossPerMille: 0,
   duplicatePerMille: 0,

@@ -4,35 +4,6 @@ import { malformed, PlainReader, PlainWriter } from './plain-bytes.ts';
 /** The approximate size of a part, chosen to take less than a millisecond. */
 export const PART_BYTES: number = 1 << 16;
 
-/** Writes plain data in parts, for `snapshotInTurns`. */
-export class PartsWriter {
-  private readonly writer = new PlainWriter();
-  private readonly parts: Uint8Array[] = [];
-
-  /** Starts an array. Write each of its items with `write`. */
-  beginArray(length: number): void {
-    this.writer.beginArray(length);
-  }
-
-  /** @throws TROUPE_NOT_PLAIN_DATA */
-  write(value: unknown): void {
-    this.writer.write(value, 1);
-  }
-
-  /** Ends the current part if it is full. If it returns true, the caller should yield. */
-  isPartOver(): boolean {
-    if (this.writer.position < PART_BYTES) return false;
-    this.parts.push(this.writer.taken());
-    return true;
-  }
-
-  /** Returns all parts. */
-  end(): readonly Uint8Array[] {
-    this.parts.push(this.writer.taken());
-    return this.parts;
-  }
-}
-
 /** Reads plain data in parts, for `restoreInTurns`. */
 export class PartsReader {
   /** @internal */

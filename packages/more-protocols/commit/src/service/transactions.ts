@@ -1,6 +1,5 @@
 /** A key-value store with serializable transactions: `import * as transactions from 'troupe/transactions'`. */
 
-export { COMMIT_ERRORS } from './errors.ts';
 export {
   type AttachStoreOptions as AttachOptions,
   attach,

@@ -1,5 +1,5 @@
 /** Distributed locks with fencing tokens: `import * as lock from 'troupe/lock'`. */
-export { type Fence, FencingGuard, LOCK_ERRORS, type LockErrorCode } from '../index.ts';
+export { type Fence, FencingGuard, type LockErrorCode } from '../index.ts';
 export { type ConnectOptions, connect, type ServerStatus } from './connect.ts';
 export { type AttachOptions, attach, type StartOptions, start } from './embedded.ts';
 export type { HeldLock } from './held-lock.ts';

@@ -13,7 +13,7 @@ import { type GroupOptions, isName } from './options.ts';
 import { decodeVote, VOTE_FRAME_VERSION } from './vote-frames.ts';
 
 /** The version of the frame format. */
-export const FRAME_VERSION = 1;
+const FRAME_VERSION = 1;
 
 /** A decoded frame. Decoding does not authenticate it. */
 export interface Frame<M extends Message = Message> {

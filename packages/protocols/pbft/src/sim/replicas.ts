@@ -101,7 +101,7 @@ function drawBehaviours(self: NodeId, nodes: readonly NodeId[], draw: DrawOption
 }
 
 /** The stand-in cryptography needs no keys, so the `keys` option carries the replica's behaviours. */
-export function behavioursOf({ keys }: PbftSettings): readonly Behaviour[] {
+function behavioursOf({ keys }: PbftSettings): readonly Behaviour[] {
   return keys as Behaviour[];
 }
 

@@ -5,6 +5,3 @@ export const SNAPSHOT_ERRORS = {
   TROUPE_SNAPSHOT_BYTES:
     'The bytes are not a readable snapshot. They are truncated, corrupt, not a snapshot, or of another version or kind, as `data.what` indicates. Use an intact copy, or take a new snapshot.',
 } as const satisfies Record<`TROUPE_${string}`, string>;
-
-/** An error code of `@troupe/snapshot`. */
-export type SnapshotErrorCode = keyof typeof SNAPSHOT_ERRORS;

@@ -1,7 +1,6 @@
 /** `@troupe/actors/host`: what hosts and extensions need beyond the public API. */
 
-export { Causality, type CausalitySetup } from '../causal/causality.ts';
-export { SystemCausality } from '../causal/system-causality.ts';
+export type { CausalitySetup } from '../causal/causality.ts';
 export type { Cell } from '../cell/cell.ts';
 export {
   currentProcess,
@@ -13,7 +12,7 @@ export {
 } from '../cluster/hosted-process.ts';
 export type { ComputePool, WorkListener } from '../compute/compute.ts';
 export { timeLimit } from '../compute/task.ts';
-export { failedWork, loadFailure, runWork, type WorkBytes, type WorkOrder } from '../compute/work.ts';
+export type { WorkBytes, WorkOrder } from '../compute/work.ts';
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';
@@ -43,18 +42,16 @@ export type { PoolCounters } from '../kernel/stats.ts';
 export { type Timer, Timers } from '../kernel/timers.ts';
 export { checkResource, ResourceSet } from '../lifecycle/resource.ts';
 export { Shutdown } from '../lifecycle/shutdown.ts';
-export { Held } from '../mailbox/held.ts';
 export { Names } from '../naming/names.ts';
 export { Receptionist, type RemoteOffers } from '../naming/receptionist.ts';
 export { Topics } from '../naming/topics.ts';
 export { Backlog, type FrameHead, type WaitingFrame } from '../nodes/backlog.ts';
 export type { Channel, MessageSpec, MessageSpecs } from '../nodes/control.ts';
 export { EntityAddress, type EntityInterface } from '../nodes/entity-address.ts';
-export { NodeLives } from '../nodes/node-lives.ts';
 export { NODES_MAX, REMOTE_FIRST, REMOVED } from '../nodes/nodes.ts';
 export { UNKNOWN } from '../nodes/ref-table.ts';
 export type { RemoteNodes } from '../nodes/remote-nodes.ts';
-export { DATA, FrameType, ITEM, type Lane, laneOf, NEWS, REPLY, TIE, Verdict } from '../nodes/wire.ts';
+export { ITEM, type Lane, NEWS, TIE } from '../nodes/wire.ts';
 export { type ActorLogger, actorLogger } from '../observers/actor-logger.ts';
 export { listening, subscription } from '../observers/subscription.ts';
 export type { NodeThreads } from '../scaling/scaling.ts';
@@ -62,4 +59,4 @@ export { type ActorRef, mustBeRef } from '../send/ref.ts';
 export { Snapshots } from '../snapshot/snapshots.ts';
 export { Streams } from '../stream/streams.ts';
 export type { SystemHost } from '../system/system-host.ts';
-export { type Host, Kernel, type KernelSetup } from './kernel.ts';
+export type { Host, KernelSetup } from './kernel.ts';

@@ -1,6 +1,5 @@
 /** The shared-memory data plane: rings between nodes, doorbells, and the loop that reads a node's rings. */
 export { ASLEEP, createDoorbellMemory, Doorbell, VACANT } from './doorbell.ts';
-export { RING_ERRORS } from './errors.ts';
 export { FlushQueue } from './flush-queue.ts';
 export { type FrameSink, FULL, HELD, LEAVE, SENT, TAKEN, type Verdict } from './frame.ts';
 export { createRingMemory, RING_BYTES_DEFAULT, type RingMemory, readLedger, writeOff } from './memory.ts';

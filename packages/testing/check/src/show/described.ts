@@ -5,7 +5,7 @@ import type { Model } from '../models/model.ts';
 import { jsonOrText } from './json.ts';
 
 /** Values in a history can be arbitrarily long, so descriptions are truncated to about this length. */
-export const TEXT_MAX = 200;
+const TEXT_MAX = 200;
 
 export function described<State, Input, Output>(
   { input, output, outcome }: Operation<Input, Output>,
@@ -37,7 +37,7 @@ function asked({ name }: { readonly name: string }, part: string, ask: () => unk
 }
 
 /** Truncates a long string in the middle. */
-export function shortened(text: string): string {
+function shortened(text: string): string {
   const half = TEXT_MAX >> 1;
   return text.length <= TEXT_MAX ? text : `${text.slice(0, half)} … ${text.slice(1 - half)}`;
 }

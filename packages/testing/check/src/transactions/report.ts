@@ -29,7 +29,7 @@ export function listAppendChecker(name: string, summary: string, level: Isolatio
   };
 }
 
-export function reportListAppend(
+function reportListAppend(
   model: string,
   transactions: readonly Transaction[],
   { verdict, level, anomalies, counts, ruledOut }: ListAppendResult,

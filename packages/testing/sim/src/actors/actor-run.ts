@@ -40,7 +40,7 @@ export const SYSTEM_DEFAULTS = {
  * The default fault limits for simulations of actors. Half of the worker nodes (rounded up) may be down, because the
  * main node never fails. Clocks agree, as they do between threads on one machine.
  */
-export const ACTOR_FAULTS = {
+const ACTOR_FAULTS = {
   links: { delayMax: FAULTS.links.delayMax },
   processes: { crashes: (nodes: number) => Math.ceil(nodes / 2), pauses: true, slow: true },
   clocks: { driftPerMillion: 0, offsetMax: 0 },

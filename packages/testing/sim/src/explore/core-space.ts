@@ -31,7 +31,7 @@ import { Symmetry } from './symmetry.ts';
 
 /** Each request takes one bit of an integer. */
 const REQUESTS_MAX = 31;
-export const NODES_MAX = 16;
+const NODES_MAX = 16;
 
 const EVERYONE = -1;
 

@@ -12,7 +12,7 @@ import type { ShrinkBudget } from './shrink-budget.ts';
 import { chooserOf, type Strategy } from './strategy.ts';
 
 /** The label of the choice that sets the number of nodes. */
-export const NODES = 'nodes';
+const NODES = 'nodes';
 /** The number of seeds tried for each smaller group size. */
 const SEEDS = 100;
 /** The fraction of the shrink budget that this search may use. */

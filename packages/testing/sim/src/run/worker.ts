@@ -76,9 +76,7 @@ export interface SimulationWorker {
   shrink(seed: number, onProgress: OnShrink): Promise<ShrunkRun | { readonly unlike: Violation }>;
   explore(options: ExploreBounds, onProgress: ExploreWatch['onProgress']): Promise<Explored>;
   /** Traces the run of a schedule or a seed. `unused` has the labels of the schedule's setup choices that it has not made. */
-  replay(
-    run: readonly Span[] | number,
-  ): Promise<{
+  replay(run: readonly Span[] | number): Promise<{
     readonly outcome: RunOutcome;
     readonly trace: readonly TracedEvent[];
     readonly unused: readonly string[];

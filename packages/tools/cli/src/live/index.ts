@@ -1,2 +1,2 @@
-export { LiveView, type LiveViewOptions, nodeLine } from './live-view.ts';
-export { type Metered, NodeMeter, type NodeReading } from './node-meter.ts';
+export { LiveView, type LiveViewOptions } from './live-view.ts';
+export type { Metered, NodeReading } from './node-meter.ts';

@@ -76,8 +76,8 @@ interface Pipeline {
 }
 
 /** The limits of one pipeline. Further calls wait in the client, where no timeout runs. */
-export const ROUNDS_MAX: Threshold = threshold('dht.direct-path.roundsMax', 4, [1, 2]);
-export const PIPELINE_BYTES_MAX: Threshold = threshold('dht.direct-path.pipelineBytesMax', 2 ** 19, [64, 1_024]);
+const ROUNDS_MAX: Threshold = threshold('dht.direct-path.roundsMax', 4, [1, 2]);
+const PIPELINE_BYTES_MAX: Threshold = threshold('dht.direct-path.pipelineBytesMax', 2 ** 19, [64, 1_024]);
 
 export class DirectPath {
   readonly #host: DirectHost;

@@ -61,7 +61,7 @@ export interface DhtOptions extends Optional<DhtSettings> {
 type Optional<T> = { readonly [K in keyof T]?: T[K] | undefined };
 
 /** The defaults of {@link DhtSettings}, for ticks of one millisecond. */
-export const DHT_DEFAULTS: Omit<DhtSettings, 'r' | 'w'> = {
+const DHT_DEFAULTS: Omit<DhtSettings, 'r' | 'w'> = {
   level: 'eventual',
   sloppy: true,
   partitionStrategy: 'continue',

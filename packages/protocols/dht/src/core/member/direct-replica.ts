@@ -35,7 +35,7 @@ import type { Step } from '../state/state.ts';
 import { openBatch, runBatch } from './coordinator.ts';
 
 /** A member with this many open batches declines reservations. */
-export const BATCHES_MAX: Threshold = threshold('dht.direct-replica.batchesMax', 16_384, [1, 2, 5]);
+const BATCHES_MAX: Threshold = threshold('dht.direct-replica.batchesMax', 16_384, [1, 2, 5]);
 
 export function onFetch(step: Step, id: RequestId | null, request: FetchRequest): void {
   const { state, out } = step;

@@ -11,8 +11,8 @@ import { currentEntry } from '../state/expiry.ts';
 import type { Step } from '../state/state.ts';
 
 /** Bounds the work of a page whose prefix matches few keys. */
-export const SCANNED_KEYS_MAX: Threshold = threshold('dht.scan.scannedKeysMax', 16_384, [1, 2, 5]);
-export const PAGE_BYTES_MAX: Threshold = threshold('dht.scan.pageBytesMax', 2 ** 18, [1, 64, 1_024]);
+const SCANNED_KEYS_MAX: Threshold = threshold('dht.scan.scannedKeysMax', 16_384, [1, 2, 5]);
+const PAGE_BYTES_MAX: Threshold = threshold('dht.scan.pageBytesMax', 2 ** 18, [1, 64, 1_024]);
 
 /** Lists live keys with their values. The cursor is a leaf index, so a key that stays stored is listed exactly once. */
 export function scan(step: Step, cursor: number, limit: number, prefix: string): ScanReply {

@@ -25,7 +25,7 @@ import type { DhtState, Purge, Step } from '../state/state.ts';
 import { takeChunk } from './handoff.ts';
 
 /** The leader stops collecting tombstones when it has this many chunks. */
-export const CHUNKS_MAX: Threshold = threshold('dht.purge.chunksMax', 4, [1]);
+const CHUNKS_MAX: Threshold = threshold('dht.purge.chunksMax', 4, [1]);
 
 /** Starts a cycle if one is due, or resends the current phase. */
 export function leadPurge(step: Step): void {

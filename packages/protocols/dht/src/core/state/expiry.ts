@@ -10,7 +10,7 @@ import { mergeKey, removeKey } from './journal.ts';
 import type { Step } from './state.ts';
 
 /** One sweep ends with the leaf in which it has examined this many keys. */
-export const SWEPT_KEYS_MAX: Threshold = threshold('dht.expiry.sweptKeysMax', 16_384, [1, 2, 5]);
+const SWEPT_KEYS_MAX: Threshold = threshold('dht.expiry.sweptKeysMax', 16_384, [1, 2, 5]);
 
 /** Returns the stored entry of a key, after expiring it if its time has come. */
 export function currentEntry(step: Step, key: string, keyHash: number = hashKey(key)): Entry | null {

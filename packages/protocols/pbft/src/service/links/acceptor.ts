@@ -12,9 +12,9 @@ import { Quota } from './quota.ts';
 import type { Address, Transport } from './transport.ts';
 
 /** The connections of the handles of one entry. A replica has one more of its own. */
-export const CONNECTIONS_MAX = 32;
+const CONNECTIONS_MAX = 32;
 /** The connections that have not proved their entry yet. A further one closes the oldest from the busiest address. */
-export const HANDSHAKES_MAX = 128;
+const HANDSHAKES_MAX = 128;
 /** The unanswered requests of one entry. Further ones are rejected. */
 const OPEN_REQUESTS_MAX = 256;
 /** The least time between two warnings about one entry, or about strangers. @units milliseconds */

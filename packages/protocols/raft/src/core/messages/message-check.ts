@@ -9,7 +9,7 @@ export const MESSAGE_ENTRIES_MAX = 65_536;
 /** The most members in a configuration. */
 export const MEMBERS_MAX = 1_024;
 /** The largest log snapshot. @units bytes */
-export const SNAPSHOT_BYTES_MAX = 2 ** 32;
+const SNAPSHOT_BYTES_MAX = 2 ** 32;
 
 /** Returns whether a value is a well-formed Raft message. */
 export function isRaftMessage(value: RaftMessage): boolean {

@@ -10,7 +10,7 @@ import { isBlank, isBlind } from '../membership/member-roles.ts';
 import type { AppliedPieces, Leadership, Step } from '../state.ts';
 
 /** Returns the highest index that the leader knows a quorum to have stored. That alone does not make it committed. */
-export function quorumIndex({ state, rules }: Step, leadership: Leadership): LogIndex {
+function quorumIndex({ state, rules }: Step, leadership: Leadership): LogIndex {
   const { durable, volatile, settings } = state;
   const { voters, outgoing } = rules.configurationInForce(volatile.configurations, volatile.commitIndex).configuration;
   const own = rules.ownMatchIndex(durable.log, volatile.disk);

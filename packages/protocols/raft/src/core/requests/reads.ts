@@ -177,7 +177,7 @@ export function beginHeartbeatRound(step: Step, leadership: Leadership): void {
   if (isNeeded) nextRound(step, leadership);
 }
 
-export function holdsLease({ state, rules, now }: Step, { lease }: Leadership): boolean {
+function holdsLease({ state, rules, now }: Step, { lease }: Leadership): boolean {
   const { settings, volatile, durable } = state;
   if (settings.leaseTicks === null) return false;
   const isReady = rules.mayServeReads(termAt(durable.log, volatile.commitIndex), durable.term);

@@ -19,8 +19,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 
 export const isFields = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
-export const isIncarnation = (value: unknown): value is string =>
-  typeof value === 'string' && /^[0-9a-f]{16}$/.test(value);
+const isIncarnation = (value: unknown): value is string => typeof value === 'string' && /^[0-9a-f]{16}$/.test(value);
 
 export function encodeRecord(cluster: string, fields: object, version = WIRE_VERSION): Buffer {
   return Buffer.from(JSON.stringify({ wire: version, cluster, ...fields }));

@@ -27,7 +27,7 @@ export interface Identity {
 /** A node's id, process and name, separated by line feeds. */
 type WireNode = string;
 
-export const isNodeId = (value: unknown): value is string =>
+const isNodeId = (value: unknown): value is string =>
   typeof value === 'string' && /^[0-9a-f]{16}\.(?:0|[1-9]\d{0,2})$/.test(value);
 
 /** In a chain of callers, the usual entry is an actor on the sending node, which is written as this number. */

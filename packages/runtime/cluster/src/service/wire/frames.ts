@@ -10,7 +10,7 @@ import { TroupeError } from '@troupe/protocol';
 import { malformed } from '../broker/records.ts';
 
 /** The largest message between processes, in bytes. */
-export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
+const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 /** A batch is sent when it reaches this size, even if the turn continues. */
 const BATCH_BYTES = 64 * 1024;
 /** The size of a lane's buffer at first, and again after a large message. */
