@@ -143,7 +143,10 @@ it('the callers of a group that has stopped learn why', async () => {
     await world.sleep(500);
     world.kill('a');
     await world.upgrade('a', mainOf('a table on raft', edited));
-    await expect(world.call('a', ({ read }) => read(0))).rejects.toThrow(/Start the previous code/);
+    await expect(world.call('a', ({ read }) => read(0))).rejects.toMatchObject({
+      message: expect.stringContaining('Start the previous code'),
+      cause: { code: 'TROUPE_STATE_DIFFERS' },
+    });
   });
 });
 

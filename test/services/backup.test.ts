@@ -80,7 +80,10 @@ describe('in one process', () => {
           signal: controller.signal,
           onProgress: () => controller.abort(),
         });
-        expect(await fails(FILE, () => ({}))).toMatchObject({ data: { reason: 'EEXIST' } });
+        expect(await fails(FILE, () => ({}))).toMatchObject({
+          code: expect.toBeOneOf(['TROUPE_BACKUP_FAILED', 'TROUPE_RAFT_BACKUP_FAILED']),
+          data: { reason: 'EEXIST' },
+        });
         expect(await fails('/other', () => ({ onProgress: 1 }))).toMatchObject({ kind: 'invalid' });
         expect(await fails('/other', abortedOnProgress)).toMatchObject({ kind: 'cancelled' });
         expect(await disk.list('/')).toEqual(['backup', 'data']);
