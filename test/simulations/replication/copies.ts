@@ -75,7 +75,6 @@ export class CopyEpisode {
       kind: 'position',
       index: this.#state.index,
     });
-    run.expect('a copy for an earlier release', this.#machine.query(this.#state, { kind: 'copy' }).kind, 'copy');
     await this.#lifetime.close();
   }
 

@@ -143,8 +143,8 @@ export interface MemberDetail extends WithValues {
 }
 
 export interface Group extends Service {
-  /** `raft`, `paxos`, `pbft`, or `service` for a user's protocol. Release 0.4 does not send it. */
-  readonly protocol?: string;
+  /** `raft`, `paxos`, `pbft`, or `service` for a user's protocol. */
+  readonly protocol: string;
   readonly members: readonly Member[];
   readonly error?: string;
 }

@@ -119,7 +119,7 @@ export class InspectorServer {
   /** Each member's own process decides whether its state is shown. */
   async #groups(process: string, params: Params): Promise<Groups> {
     const { groups, total } = await this.#ask<Groups>(process, 'groups', params);
-    const withDetail = async ({ kind, protocol = kind, name }: Group, member: Member): Promise<Member> => {
+    const withDetail = async ({ protocol, name }: Group, member: Member): Promise<Member> => {
       if (member.role === 'unreachable') return member;
       const reading = this.#ask<MemberDetail>(member.process ?? process, 'member', { protocol, name, id: member.id });
       return { ...member, detail: await reading.catch(() => undefined) };

@@ -96,7 +96,7 @@ export async function startPaxosMembers(lifetime: Lifetime, plan: MembersPlan): 
     },
     async positionOf(member) {
       const reply = await member.ask.request({ kind: 'status' });
-      return (reply.kind === 'status' && reply.status.writes?.finished) || 0;
+      return (reply.kind === 'status' && reply.status.writes.finished) || 0;
     },
   });
   const own = launcher.running;

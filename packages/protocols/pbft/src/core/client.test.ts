@@ -120,6 +120,18 @@ describe('PbftClient', () => {
     expect([replies.length, cluster.submit(query)]).toEqual([4, replies]);
   });
 
+  it.each([true, false])('continues after it withdraws a query (already ordered: %s)', (isOrdered) => {
+    const cluster = new Cluster();
+    const { client, write } = cluster.client();
+    const [query, outcomes] = [encodeNumber(0), [] as unknown[]];
+    write(1);
+    cluster.reaches = () => isOrdered;
+    client.readInOrder(cluster.now, query, (outcome) => outcomes.push(outcome));
+    cluster.reaches = () => true;
+    client.withdraw(cluster.now, query);
+    expect([write(2), outcomes, client.deadline]).toEqual([[2], [], undefined]);
+  });
+
   it('frees its session when it closes, so that clients that come and go evict no other', () => {
     const cluster = new Cluster({ authentication: 'mac', sessionsMax: 100 });
     const idle = cluster.client();

@@ -7,15 +7,13 @@
  * 1. The request travels on the reply lane, and may overtake the caller's earlier tells. It therefore waits for a
  *    `room-barrier` on the data lane. The first barrier is sent on request, and later ones right behind each `room`.
  * 2. The slot stays reserved until `room-over` arrives on the data lane, behind the caller's tell.
- *
- * Only a node that has sent `hasBarrier` is asked for these steps, and only a node that asks gets them.
  */
 
 import type { Cell } from '../cell/cell.ts';
 import type { KernelListener } from '../kernel/extension.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Channel } from '../nodes/control.ts';
-import { asked, flag, optional } from '../nodes/control-check.ts';
+import { asked, flag } from '../nodes/control-check.ts';
 import { systemStopped } from '../nodes/nodes.ts';
 import { FrameType, isCount, isId, NO_ACTOR, TIE } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
@@ -25,7 +23,8 @@ interface RoomRequest {
   readonly op: 'room';
   readonly id: number;
   readonly wait: number;
-  readonly hasBarrier?: boolean;
+  /** Whether a `room-barrier` follows without being requested. */
+  readonly hasBarrier: boolean;
 }
 
 type RoomMessage =
@@ -58,7 +57,7 @@ export class RemoteRoom implements KernelListener {
     const end = (from: number, { wait }: { readonly wait: number }): void => this.end(this.peerOf(from), wait);
     this.channel = kernel.control.register<RoomMessage>({
       room: {
-        fields: [...asked, id, wait, ['hasBarrier', optional(flag)]],
+        fields: [...asked, id, wait, ['hasBarrier', flag]],
         handle: (from, request) => this.onRequest(from, request),
       },
       'room-needs-barrier': { fields: [id], kind: TIE, handle: (from, { id }) => this.onNeedsBarrier(from, id) },
@@ -146,13 +145,13 @@ export class RemoteRoom implements KernelListener {
 
   private async findSlot(node: number, request: RoomRequest, over: Promise<void>): Promise<true | undefined> {
     const { kernel } = this;
-    const { id, hasBarrier } = request;
+    const { id } = request;
     const peer = this.peerOf(node);
     if (kernel.exported(id) === undefined) await kernel.recovery.known(id);
     const cell = kernel.exported(id);
     if (cell === undefined) return undefined;
     // A node calls itself for an actor that it has not restarted yet. No lane is involved then.
-    const mustReserve = hasBarrier !== undefined && node !== kernel.index && mayDrop(cell);
+    const mustReserve = node !== kernel.index && mayDrop(cell);
     if (mustReserve) await this.barrier(node, peer, request);
     await kernel.admission.roomHere(cell, over);
     if (!mustReserve) return undefined;

@@ -63,9 +63,9 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await nextTurn();
     full.tell.tell();
     const id = stage.idOf(full as never);
-    await say(other, REQUESTS_OPEN_MAX, (i) => ({ op: 'room', id, wait: i, request: i + 1 }));
+    await say(other, REQUESTS_OPEN_MAX, (i) => ({ op: 'room', id, hasBarrier: false, wait: i, request: i + 1 }));
     expect(told(other)).toEqual([]);
-    await other.control({ op: 'room', id, wait: REQUESTS_OPEN_MAX, request: REQUESTS_OPEN_MAX + 1 });
+    await other.control({ op: 'room', id, hasBarrier: false, wait: REQUESTS_OPEN_MAX, request: REQUESTS_OPEN_MAX + 1 });
     expect(await other.answerTo(REQUESTS_OPEN_MAX + 1)).toMatchObject({ error: { code: 'TROUPE_NODE_BUSY' } });
     // All pending requests are answered eventually, and new ones are accepted again.
     await stage.system.stop(full);
@@ -83,7 +83,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await nextTurn();
     full.tell.tell();
     const id = stage.idOf(full as never);
-    await other.control({ op: 'room', id, wait: 1 });
+    await other.control({ op: 'room', id, hasBarrier: false, wait: 1 });
     await other.control({ op: 'stop', id });
     await other.control({ op: 'name-claim', name: 'mine', supervisor: 1 });
     await other.isRead();

@@ -160,13 +160,7 @@ function GroupCard({ group }: { group: Group }) {
   );
 }
 
-function MemberActions({
-  group: { kind, protocol = kind, name, node: owner },
-  member,
-}: {
-  group: Group;
-  member: Member;
-}) {
+function MemberActions({ group: { kind, protocol, name, node: owner }, member }: { group: Group; member: Member }) {
   const { id, role, node, process, detail } = member;
   const target = { protocol, name, id, ...(process && { process }) };
   return (

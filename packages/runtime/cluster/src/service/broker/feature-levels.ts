@@ -29,7 +29,7 @@ interface Known {
   absentFor: number;
 }
 
-/** Release 0.2 announces no level. */
+/** A missing or invalid level counts as the lowest. */
 const levelFrom = (value: unknown): number => (isCount(value) ? value : 0);
 
 /** Whether an unvalidated level is that of a release before the previous one. */

@@ -25,7 +25,7 @@ function validFrames(id: number, own: WireRef): Partial<Frame>[] {
     { op: 'monitor', watcher: 5, id },
     { op: 'demonitor', watcher: 5, id },
     { op: 'down', watcher: id, ref: 5, reason: { kind: 'error', error } },
-    { op: 'room', id, wait: 1, request: 1 },
+    { op: 'room', id, wait: 1, hasBarrier: false, request: 1 },
     { op: 'describe-wait', id, request: 2 },
     { op: 'ask-cancel', correlation: 9 },
     { op: 'probe', ...probe, blocked: [PEER_NODE, 5], way: [PEER_NODE, PEER_NODE] },
