@@ -117,6 +117,13 @@ export class Batcher {
     this.queue = [];
   }
 
+  /** Rejects the pending calls, and keeps accepting further ones. */
+  failPending(error: Error): void {
+    for (const call of this.pending()) this.giveUp(call, error);
+    this.dropSettled();
+    this.abandonQueries();
+  }
+
   /** Rejects the queries of an operation that is no longer sent. */
   failQueries(operation: Uint8Array, errorOf: () => Error): void {
     const batch = this.inFlight.values().find((each) => each.operation === operation);
