@@ -1,6 +1,7 @@
 /** A member stops if its commands have another outcome than its record or than the majority, and for no other reason. */
 import { deriveKeys } from '@troupe/pbft/internal';
 import { createSystem, registerClass } from 'troupe';
+import { durableCausal } from 'troupe/broadcast';
 import { defineProtocol, defineReplicated, protocol, replicated } from 'troupe/compose';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
@@ -32,9 +33,10 @@ function mainOf(engine: string, code: Code, members = engine.endsWith('pbft') ? 
       },
       read: ({ local }: Any, key: number) => local.read(key),
     };
+    const table = (lower?: Any) => replicated({ init, on: { write }, reads: { read } }, lower);
     const Service =
-      kind === 'a table'
-        ? (defineReplicated as Any)(meta, 'Group', replicated({ init, on: { write }, reads: { read } }), name)
+      kind !== 'writes'
+        ? (defineReplicated as Any)(meta, 'Group', table(kind === 'a causal table' ? durableCausal() : undefined), name)
         : defineProtocol(meta, 'Group', (protocol as Any)({ init, writes: { write }, reads: { read }, on }));
     const handle = await Service.start(system, options);
     return { handle, write: handle.ask.write, read: handle.ask.read };
@@ -136,16 +138,16 @@ it.each(['a machine on raft', 'a machine on pbft', 'a table on pbft', 'writes on
   },
 );
 
-it('the callers of a group that has stopped learn why', async () => {
-  await simulateProcesses({ processes: { a: mainOf('a table on raft', silent) } }, async (world) => {
+it.each(['a table on raft', 'a table on pbft'])('the callers of %s that has stopped learn why', async (engine) => {
+  await simulateProcesses({ processes: { a: mainOf(engine, silent) } }, async (world) => {
     await allUp(world);
     await world.call('a', ({ write }) => write(1));
     await world.sleep(500);
     world.kill('a');
-    await world.upgrade('a', mainOf('a table on raft', edited));
+    await world.upgrade('a', mainOf(engine, edited));
     await expect(world.call('a', ({ read }) => read(0))).rejects.toMatchObject({
       message: expect.stringContaining('Start the previous code'),
-      cause: { code: 'TROUPE_STATE_DIFFERS' },
+      code: 'TROUPE_STATE_DIFFERS',
     });
   });
 });
@@ -181,9 +183,12 @@ it.each(['a machine on raft', 'a table on raft', 'a table on broadcast'])(
   },
 );
 
-it('neither of two members stops, because no majority shows which is right', async () => {
+it.each([
+  ['no majority shows which is right', 'a table on raft', 'ab'],
+  ['their calls have no total order', 'a causal table on broadcast', 'abc'],
+])('members that differ continue if %s', async (_, engine, members) => {
   const { logs } = await simulateProcesses(
-    { processes: { a: mainOf('a table on raft', wrongOnce(), 'ab') } },
+    { processes: { a: mainOf(engine, wrongOnce(), members) } },
     async (world) => {
       await allUp(world);
       await world.call('a', ({ write }) => write(1));
