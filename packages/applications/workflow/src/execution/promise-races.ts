@@ -10,6 +10,7 @@ type Combinator = (this: unknown, members: Iterable<unknown>) => Promise<unknown
 
 /** The owner of the code whose races are reported. */
 export abstract class RaceOwner {
+  abstract readonly isInTurn: boolean;
   /** @param race Calls the native method with the members. */
   abstract onRace(name: RaceName, members: readonly unknown[], race: () => Promise<unknown>): Promise<unknown>;
 }
@@ -19,23 +20,40 @@ const NAMES: readonly RaceName[] = ['race', 'any'];
 
 /** The number of turns that are running on this thread. */
 let turns = 0;
-let originals: Combinator[] = [];
+const installed = new Map<RaceName, { readonly original: Combinator; readonly wrapper: Combinator }>();
 
 export function beginReportingRaces(): void {
   if (turns++ > 0) return;
-  originals = NAMES.map((name) => methods[name]);
-  for (const name of NAMES) Reflect.set(methods, name, reporting(name, methods[name]));
+  for (const name of NAMES) {
+    const original = methods[name];
+    const wrapper = reporting(name, original);
+    if (Reflect.set(methods, name, wrapper)) installed.set(name, { original, wrapper });
+  }
 }
 
+/** Keeps a method that other code has replaced during the turn. */
 export function endReportingRaces(): void {
-  if (--turns === 0) for (const [index, name] of NAMES.entries()) Reflect.set(methods, name, originals[index]);
+  if (--turns > 0) return;
+  for (const [name, { original, wrapper }] of installed)
+    if (methods[name] === wrapper) Reflect.set(methods, name, original);
+  installed.clear();
 }
 
+/** A wrapper that other code has kept beyond its turn only calls the original. */
 function reporting(name: RaceName, original: Combinator): Combinator {
-  return function (iterable) {
-    const owner = rejectionOwner();
-    if (!(owner instanceof RaceOwner && Symbol.iterator in Object(iterable))) return original.call(this, iterable);
-    const members = [...iterable];
-    return owner.onRace(name, members, () => original.call(this, members));
-  };
+  const wrapper: Combinator = new Proxy(original, {
+    apply(_original, receiver: unknown, args: [Iterable<unknown>]): Promise<unknown> {
+      const owner = rejectionOwner();
+      if (!(owner instanceof RaceOwner && owner.isInTurn && installed.get(name)?.wrapper === wrapper))
+        return Reflect.apply(original, receiver, args);
+      let members: unknown[];
+      try {
+        members = [...args[0]];
+      } catch (error) {
+        return Promise.reject(error);
+      }
+      return owner.onRace(name, members, () => original.call(receiver, members));
+    },
+  });
+  return wrapper;
 }
