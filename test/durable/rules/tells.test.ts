@@ -104,12 +104,12 @@ it('books every entry once, whatever happens', async () => {
 });
 
 describe.each(['step', 'job'])('the attempts of a %s that call one entity differently', (kind) => {
-  /** Each call is a word. `book` and `note` count their calls, and any other word is a status. */
+  /** Each call is a word. `book`, `rebook` and `note` count their calls, and any other word is a status. */
   async function run(script: string) {
     const attempts = script.split(' | ').map((calls) => calls.split(' '));
     const handle = (number: number, tell: () => typeof ledger.tell): void => {
       for (const word of attempts[Math.min(number, attempts.length) - 1] ?? [])
-        if (word === 'book') tell().book({ name: 'tea', hitsBug: false });
+        if (word.endsWith('book')) tell().book({ name: word, hitsBug: false });
         else if (word.startsWith('note')) tell().note(word);
         else tell().setStatus(word);
       if (number < attempts.length) throw new Error('HTTP 503');
@@ -147,6 +147,8 @@ describe.each(['step', 'job'])('the attempts of a %s that call one entity differ
     ['running failed | running book done', [undefined, 1, 0, 'done']],
     ['live failed | live book | live book', [undefined, 1, 0, 'live']],
     ['live failed | live book failed', [AMBIGUOUS, 1, 0, 'live']],
+    ['book rebook | book', [AMBIGUOUS, 2, 0, '']],
+    ['book rebook | book note', [AMBIGUOUS, 2, 1, '']],
     ['book note | book', [AMBIGUOUS, 1, 1, '']],
     ['book live failed | book live', [AMBIGUOUS, 1, 0, 'failed']],
     ['first done | second done', [AMBIGUOUS, 0, 0, 'second']],
