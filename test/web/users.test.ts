@@ -85,9 +85,9 @@ function play({ credentials, isNamed }: Setup, seed: number): Promise<unknown> {
       },
     }).room('a');
 
-    // Without `user`, the client takes the last user of a cookie or of late headers for the caller, so none returns.
+    // Without `user`, the client takes the last user of a cookie for the caller, so none returns.
     const mayThrow = world.choose('token service', 2) === 1;
-    const mayReturn = isNamed || isShared || (credentials !== 'cookie' && !mayThrow);
+    const mayReturn = isNamed || credentials !== 'cookie';
     const calls: Call[] = [];
     const pending: Promise<unknown>[] = [];
     let lastSignIn = 0;
