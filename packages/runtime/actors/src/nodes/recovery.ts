@@ -152,7 +152,10 @@ export class Recovery {
   }
 
   started(id: number, cell: Cell): void {
-    for (const message of this.take(id)) this.kernel.arrivals.deliverHeldBack(cell, this.withClasses(message));
+    for (const message of this.take(id)) {
+      const payload = message.bytes === 0 ? message.payload : this.withClasses(message.payload);
+      this.kernel.arrivals.deliverHeldBack(cell, { ...message, payload });
+    }
     if (this.waiting.length === 0) return;
     const known = this.waiting.filter((waiter) => waiter.id === id);
     this.waiting = this.waiting.filter((waiter) => waiter.id !== id);
@@ -160,12 +163,12 @@ export class Recovery {
   }
 
   /** A remote message was decoded before the actor's module had registered its classes. A copy restores the instances. */
-  private withClasses(message: Message): Message {
+  withClasses(payload: unknown): unknown {
     try {
-      return message.bytes === 0 ? message : { ...message, payload: this.kernel.copy(message.payload, 'payload') };
+      return this.kernel.copy(payload, 'payload');
     } catch {
       // A `decode` function threw. The handler gets a placeholder, which throws when it is used.
-      return message;
+      return payload;
     }
   }
 

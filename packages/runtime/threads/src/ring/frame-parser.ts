@@ -13,6 +13,7 @@ export const REFUSED = 3;
 export type Outcome = frames.Verdict | typeof REFUSED;
 
 type Left = [type: number, kind: number, target: number, sender: number, number, number, unknown, unknown];
+const LEFT_PAYLOAD = 6;
 type Refused = Parameters<frames.FrameSink['refused']>;
 
 /** Thrown by the parser itself. Any other exception comes from the decoder. */
@@ -107,7 +108,9 @@ export class FrameParser {
 
   /** Offers the frame that the sink left, using the stored values because a frame cannot be decoded twice. */
   offerAgain(handle: number, sink: frames.FrameSink): frames.Verdict {
-    const verdict = sink.frame(...(this.left as Left), handle);
+    const left = this.left as Left;
+    if (sink.renew !== undefined) left[LEFT_PAYLOAD] = sink.renew(left[LEFT_PAYLOAD]);
+    const verdict = sink.frame(...left, handle);
     if (verdict !== frames.LEAVE) this.left = undefined;
     return verdict;
   }

@@ -68,6 +68,8 @@ export interface FrameSink {
     extra: unknown,
     position: number,
   ): Verdict;
+  /** Returns the payload with which a frame that was left is offered again. By default, it is the same. */
+  renew?(payload: unknown): unknown;
   /**
    * Called for a malformed frame, which has been counted and dropped. The header fields are as found in memory, or 0 if
    * unreadable. `correlation` allows an ask to be answered with the error.

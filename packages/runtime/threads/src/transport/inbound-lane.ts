@@ -31,6 +31,8 @@ export class InboundLane {
    * incarnation reuses correlation ids, so it would mistake the replies for its own.
    */
   isWriterDead = false;
+  /** Whether the frame that was left in the ring may have been decoded before its target's module was imported. */
+  private isEarly = false;
   private held = 0;
   private onNoneHeld: (() => void) | undefined = undefined;
 
@@ -101,6 +103,7 @@ export class InboundLane {
           Verdict.Taken
           ? TAKEN
           : beyond(type, kind, target, sender, correlation, deadline, payload, extra, at),
+      renew: this.renew,
       refused: this.refused,
     };
   }
@@ -131,6 +134,7 @@ export class InboundLane {
         if (verdict === Verdict.Taken) return TAKEN;
         return this.beyond(target, () => kernel.arrivals.receiveHeld(node, kind, target, sender, payload, hold, extra));
       },
+      renew: this.renew,
       refused: (reason, type, kind, target, sender, correlation, error) => {
         // The content of a survivor is gone if it transferred a buffer, or if its writer has died too.
         const isLost = reason === 'out-of-band' && made.survives !== undefined;
@@ -150,9 +154,16 @@ export class InboundLane {
     const verdict = arrivals.beyond(this.reader.offeredBytes, offer);
     if (verdict === Verdict.Taken) return TAKEN;
     if (verdict === Verdict.Held) return HELD;
+    this.isEarly = this.kernel.recovery.expects(target);
     arrivals.whenRoom(this.node, target, () => this.onResume());
     return LEAVE;
   }
+
+  private readonly renew = (payload: unknown): unknown => {
+    if (!this.isEarly) return payload;
+    this.isEarly = false;
+    return this.kernel.recovery.withClasses(payload);
+  };
 
   private readonly refused: FrameSink['refused'] = (reason, type, kind, target, _sender, correlation, error) =>
     this.kernel.arrivals.refused(this.node, type, kind, target, correlation, reason, error);
