@@ -215,8 +215,11 @@ export class EpochGroup<E extends Epoch> implements MemberGroup {
       // The other processes may have finished this replacement just before the call.
       const isLatest = joinedIn === first && first > 0 && change.age >= REPLACEMENT_GRACE;
       if (standing === 'voter' && (isNew || isLatest)) return true;
-      await change.mustBePossible(current);
+      // PBFT's check waits for a checkpoint, and a process that started uninvited meanwhile would be rejected. Its
+      // invitation cannot change the members without the consents that follow the check.
+      if (!protocol.isByzantine) await change.mustBePossible(current);
       if (!isInvited) invitations.use(await invite(host, this.name, id));
+      await change.mustBePossible(current);
       isInvited = change.mayHaveEffect = true;
       await mustNotHaveDeclined(host, this, id);
       change.obstacle = `the process '${id}' has not joined. Check that it starts the service, and read its log`;
