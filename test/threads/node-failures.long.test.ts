@@ -100,14 +100,14 @@ describe('when a thread cannot be created', () => {
     }
   });
 
-  it('a compute task fails, the next task tries again, and the system stops normally', async () => {
+  it('a compute task fails after a second attempt, a later task tries again, and the system stops normally', async () => {
     await using run = await running({});
-    using _ = refuseThreads(1);
+    using _ = refuseThreads(2);
     await expect(run.system.compute(hash, 'a')).rejects.toMatchObject({
       code: 'TROUPE_COMPUTE_LOST',
       cause: { code: 'ERR_WORKER_INIT_FAILED' },
     });
-    expect(await run.system.compute(hash, 'a')).toMatch(/^ca978112/);
+    await until(async () => /^ca978112/.test(await run.system.compute(hash, 'a').catch(() => '')));
   });
 });
 

@@ -200,9 +200,9 @@ describe('troupe sim', () => {
     expect(await replay(0)).toMatchObject({ code: 0 });
   });
 
-  test('names the substitute of a model that it does not have', async () => {
-    const { stdout } = await sim('model:workflow-batches', '--seeds', '1', '--workers', '1', '--json');
-    expect(JSON.parse(stdout)).toMatchObject({ simulation: 'model:workflow' });
+  test('rejects the name of a model that it does not have', async () => {
+    const outcome = await sim('model:unknown', '--seeds', '1', '--workers', '1');
+    expect(outcome).toMatchObject({ code: 2, stderr: expect.stringContaining('model:volumes') });
   });
 
   test('rejects invalid modules and schedules', { tags: 'full' }, async () => {
