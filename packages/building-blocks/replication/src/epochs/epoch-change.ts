@@ -30,18 +30,14 @@ export class EpochChange<E extends Epoch> {
     this.#deadline = this.#begin + (options.timeout ?? CHANGE_TIMEOUT);
   }
 
-  /** @units milliseconds */
-  get age(): number {
-    return this.#lifetime.host.now() - this.#begin;
-  }
-
   /** Calls `attempt` until it returns true. */
   async repeat(attempt: () => Promise<boolean>): Promise<void> {
     const { host, name } = this.#lifetime;
     let cause: unknown;
     try {
       while (!(await attempt())) {
-        const pause = Math.min(PAUSE.max, PAUSE.min + PAUSE.share * this.age, this.#deadline - host.now());
+        const age = host.now() - this.#begin;
+        const pause = Math.min(PAUSE.max, PAUSE.min + PAUSE.share * age, this.#deadline - host.now());
         await host.sleep(Math.max(1, Math.ceil(pause)));
         if (host.now() >= this.#deadline) throw this.#timedOut(undefined);
       }

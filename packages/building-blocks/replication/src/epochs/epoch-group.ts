@@ -21,9 +21,6 @@ import { invite, mustNotHaveDeclined } from '@troupe/service-kit/internal';
 import { EpochChange } from './epoch-change.ts';
 import type { Epoch, EpochProtocol, LocalMembers, Standing } from './epoch-protocol.ts';
 
-/** How long a member that the latest change has replaced may take to begin another replacement. @units milliseconds */
-const REPLACEMENT_GRACE = 3_000;
-
 /** The member changes of one handle. */
 export class EpochGroup<E extends Epoch> implements MemberGroup {
   readonly name: string;
@@ -211,10 +208,8 @@ export class EpochGroup<E extends Epoch> implements MemberGroup {
       }
       const standing = await protocol.standingOf(id, current);
       const joinedIn = replaces ? protocol.rekeying?.joinedIn(id) : undefined;
-      const isNew = joinedIn === undefined || joinedIn > first;
-      // The other processes may have finished this replacement just before the call.
-      const isLatest = joinedIn === first && first > 0 && change.age >= REPLACEMENT_GRACE;
-      if (standing === 'voter' && (isNew || isLatest)) return true;
+      // A key from before the call may belong to the very store that the caller wants replaced.
+      if (standing === 'voter' && (joinedIn === undefined || joinedIn > first)) return true;
       // PBFT's check waits for a checkpoint, and a process that started uninvited meanwhile would be rejected. Its
       // invitation cannot change the members without the consents that follow the check.
       if (!protocol.isByzantine) await change.mustBePossible(current);

@@ -1,6 +1,6 @@
 /** Gives a member a new store. A kill leaves the old store, or the complete new one in its place or in `.replaced`. */
 import { dirname, join } from 'node:path';
-import type { Disk } from '@troupe/actors';
+import { type Disk, optionInvalid } from '@troupe/actors';
 import type { Volume } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
@@ -10,8 +10,16 @@ import type { Volumes } from '../volumes/volumes.ts';
 import type { PreparedGroup } from './prepare-group.ts';
 import { RECORD_FILE } from './record-file.ts';
 
+const REPLACED = '.replaced';
+
 /** The directory beside a store that holds its member's former stores, named `MEMBER-TIME`. */
-export const replacedDirectoryOf = ({ path }: StoreLocation): string => join(dirname(path), '.replaced');
+export const replacedDirectoryOf = ({ path }: StoreLocation): string => join(dirname(path), REPLACED);
+
+/** Checks the name of a member that gets a new store. Some file systems ignore case. @throws TROUPE_OPTION_INVALID */
+export function mustNotBeReserved(member: string): void {
+  if (member.toLowerCase() === REPLACED)
+    throw optionInvalid('member', `a name other than '${REPLACED}', which is the directory of former stores`, member);
+}
 
 const nextPathOf = (location: StoreLocation): string => join(replacedDirectoryOf(location), `${location.self}.new`);
 
@@ -33,6 +41,7 @@ export async function replaceStore(
   const { self, path, cluster: name } = location;
   const directory = replacedDirectoryOf(location);
   const next = { ...location, path: nextPathOf(location) };
+  mustNotBeReserved(self);
   await mustHaveOwnDirectory(disk, path);
   await disk.makeDirectory(directory);
   await disk.remove(next.path);

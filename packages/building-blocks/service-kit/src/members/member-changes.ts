@@ -3,6 +3,7 @@ import { optionInvalid } from '@troupe/actors';
 import { isTroupeError, TroupeError } from '@troupe/protocol';
 import { serviceError } from '../errors.ts';
 import { mustBeName } from '../groups/placement.ts';
+import { mustNotBeReserved } from '../groups/replace-store.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { checkRequestOptions, type RequestOptions } from '../request-options.ts';
 import { CHANGE_TIMEOUT, invite, mustNotHaveDeclined, OTHER_MACHINE } from './invitations.ts';
@@ -108,6 +109,7 @@ class Change {
   }
 
   async add(member: string, replaces: boolean): Promise<void> {
+    mustNotBeReserved(member);
     const { node } = this.#options;
     const isLocal = this.#groups.every((group) => group.canStart(member, node));
     if (!isLocal && !this.#groups.every(({ spansProcesses }) => spansProcesses))

@@ -16,15 +16,24 @@ import { firstSnapshot } from '../core/checkpoints.ts';
 import { RECORD_VERSION } from '../core/durable.ts';
 import { type PbftOptions, type PbftRecord, pbftSettings } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
+import { serviceError } from './errors.ts';
 import type { KeySet } from './keys.ts';
 import { checkpointOf } from './replica-machine.ts';
 
 const POSITION = 'position';
+const FOUNDERS = 'founders';
 
-export function pbftBackup(definition: string, source: CopySource): BackupSource {
+/** @param founders returns the founders' public signing keys, if the members have changed */
+export function pbftBackup(
+  definition: string,
+  source: CopySource,
+  founders: () => readonly string[] | undefined,
+): BackupSource {
   async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
     const position = yield* statePages(run, source, STATE);
     yield [POSITION, plainToBytes(position)];
+    const keys = founders();
+    if (keys !== undefined) yield [FOUNDERS, plainToBytes(keys)];
   }
   return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));
 }
@@ -38,6 +47,17 @@ export interface RestorePoint extends Pick<OpenBackup, 'counters'> {
 export async function positionIn(backup: OpenBackup): Promise<Pick<RestorePoint, 'index' | 'time'>> {
   const [index, time] = plainFromBytes(await backup.read(POSITION)) as [number, number];
   return { index, time };
+}
+
+/** The founders have signed a handover. A new group with their keys and their group's name would follow it. */
+export async function mustNotReuseKeys(backup: OpenBackup, group: string, { replicas }: KeySet): Promise<void> {
+  if (backup.header.name !== group || !backup.has(FOUNDERS)) return;
+  const founders = plainFromBytes(await backup.read(FOUNDERS)) as string[];
+  if (!replicas.some(({ signing }) => founders.includes(signing))) return;
+  throw serviceError(
+    'TROUPE_PBFT_KEYS_MISSING',
+    `Cannot restore '${group}' with the keys of its founders, because its members have changed. A restore creates a new group, so run \`npx troupe pbft keygen\` for ${replicas.map(({ name }) => name).join(', ')}.`,
+  );
 }
 
 /**
