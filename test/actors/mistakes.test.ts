@@ -185,7 +185,7 @@ onEveryHost('a mistake', { supervision: { intensity: 1_000 } }, (stage) => {
       expect.objectContaining(refused('keys', 'by, key')),
     );
     await expect(system.compute(Nothing, undefined, { timeout: 5 } as never)).rejects.toMatchObject(
-      refused('timeout', 'signal'),
+      refused('timeout', 'signal, hangTimeout'),
     );
   });
 

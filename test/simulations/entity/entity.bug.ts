@@ -20,7 +20,7 @@ export const bugs: readonly MutationBug[] = [
     'entity/src/sharding/saver.ts': ['if (\u00ab!needsStore\u00bb) this.release', 'true'],
   }),
   mutationBug('entity-2', 'a message that is sent again is applied again', {
-    'entity/src/delivery/marks.ts': ['compare(sequence, mark) <= 0', 'false'],
+    'entity/src/delivery/marks.ts': ['compare(sequence, accepted) <= 0', 'false'],
   }),
   mutationBug('entity-3', 'a system reads from memory after another has taken the store', {
     'entity/src/sharding/saver.ts': ['!this.isExclusive', 'false'],

@@ -8,7 +8,7 @@ export const bugs: readonly MutationBug[] = [
     'workflow/src/run/turns.ts': [
       'turns.slice(execution.turns, run.state.applied)',
       'inOrderOfCalls(turns.slice(execution.turns, run.state.applied))',
-      "import { inOrderOfCalls } from './workflow.bug.ts';",
+      `import { inOrderOfCalls } from '${import.meta.url}';`,
     ],
   }),
   mutationBug('workflow-2', 'an event that arrives before its wait is dropped', {
