@@ -146,7 +146,9 @@ describe.each(Object.entries(protocols))('%s', (name, { members, position, leade
     world.disk(lost).wipe();
     const { code, message } = await failureOf(world, lost, main(1));
     expect(code).toMatch(/_STORE_MISSING$/);
-    expect(message).toContain({ raft: 'handle.replaceMember', paxos: 'runs without it', pbft: 'run bootstrap' }[name]);
+    expect(message).toContain(
+      { raft: 'handle.replaceMember', paxos: 'handle.replaceMember', pbft: 'run bootstrap' }[name],
+    );
     expect(await append(world, leader, 'second')).toBe(2);
   });
 
