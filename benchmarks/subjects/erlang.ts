@@ -5,6 +5,8 @@ import type { Prepare, Subject } from './subject.ts';
 
 const NO_COUNTERPART = [
   'counting-realistic-cold',
+  'real-json',
+  'real-text',
   'node-start',
   'node-start-one',
   'first-reply',

@@ -42,7 +42,7 @@ describe.skipIf(!hasNatsServer())('new formats in a cluster (needs nats-server)'
 
     const earlier = await connect({ servers });
     const heartbeat = { wire: 2, cluster: 'levels', process: 'b', incarnation: 'b'.repeat(16), view: 0, isLast: false };
-    earlier.publish('troupe.levels.heartbeats', JSON.stringify({ ...heartbeat, level: 4, lowest: 4 }));
+    earlier.publish('troupe.levels.heartbeats', JSON.stringify({ ...heartbeat, level: 5, lowest: 5 }));
     await earlier.drain();
     await eventually(() => expect(a.logs.join()).toContain('an earlier release of Troupe has joined'));
     expect(await probe.ask.isOn()).toBe(false);

@@ -34,19 +34,21 @@ describe.each<[string, Subject['start']]>([
   ['raft', (system, options) => raft.start(system, { ...options, machine: RaftTable })],
   ['paxos', (system, options) => paxos.start(system, { ...options, machine: PaxosTable })],
 ])('%s', (id, start) => {
-  it('finds a leader that differs in the background, and does nothing more while idle', LONG, () =>
+  it('stops a leader that differs in the background, and does nothing more while idle', LONG, () =>
     run(start, async (world) => {
       // The leader applies a command first.
       outside.draws = [1];
       await propose(world, 'key');
       const leader = await use(world, 'a', async (handle) => handle.leader);
       await world.sleep(62_000);
-      expect(await unhealthy(world)).toEqual([`${NAME}/${leader}`]);
+      expect(await unhealthy(world)).toEqual([NAME]);
       await world.sleep(85_000);
-      expect(outside.snapshots).toBe(3);
+      const { snapshots } = outside;
+      await world.sleep(85_000);
+      expect(outside.snapshots).toBe(snapshots);
       await propose(world, 'key');
-      expect(await compare(world)).toMatchObject(EQUAL);
-      expect(await unhealthy(world)).toEqual([]);
+      const others = processes.filter((name) => name !== leader);
+      expect(await compare(world)).toMatchObject({ matching: others, differing: [] });
     }),
   );
 

@@ -14,14 +14,14 @@ function loadedBy(...specifiers: string[]): string[] {
   return [...urls.matchAll(/\/packages\/(?:[\w-]+\/)?([\w-]+\/src\/.*)/g)].map(([, path]) => path as string);
 }
 
-it('importing a service does not load the engine of the simulator', () => {
+it('importing a service does not load the simulator', () => {
   const names =
     'raft paxos pbft dht cache membership lock saga commit transactions workflow entity durable snapshot service'.split(
       ' ',
     );
   const loaded = loadedBy(...names.map((name) => `troupe/${name}`));
   expect(loaded).toContain('raft/src/service/start.ts');
-  expect(loaded.filter((path) => path.startsWith('sim/'))).toEqual(['sim/src/define.ts', 'sim/src/simulation.ts']);
+  expect(loaded.filter((path) => path.startsWith('sim/'))).toEqual([]);
 });
 
 it('importing a protocol package loads only its core', () => {

@@ -1,3 +1,4 @@
+import { HOOKS } from '@troupe/state-machine/internal';
 import { defineActor } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { testSystem } from 'troupe/testkit';
@@ -8,10 +9,15 @@ export const Broken = pbft.definePbft(import.meta, 'Broken', {
   create: () => ({}),
   apply: () => null,
   query: () => null,
-  snapshot() {
-    throw new Error('no snapshot');
-  },
+  snapshot: () => new Uint8Array(),
   restore: () => ({}),
+  ...{
+    [HOOKS]: {
+      afterCheckpoint() {
+        throw new Error('broken');
+      },
+    },
+  },
 });
 
 const nodes = Object.fromEntries([...'abcd'].map((name) => [name, 'main']));

@@ -1,7 +1,9 @@
 export {
   type AttachOptions,
   type Availability,
+  type Availability,
   attach,
+  LoadBalancer,
   type Member,
   type MemberOptions,
   type MemberStatus,
@@ -11,6 +13,7 @@ export {
   PhiAccrualDetector,
   type PhiAccrualFailureDetector,
   type PhiSettings,
+  type PickOptions,
   type PickOptions,
   type Profile,
   phiAccrualFailureDetector,

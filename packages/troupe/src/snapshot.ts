@@ -1,4 +1,4 @@
-/** Consistent global snapshots of protocols and actor systems, and their simulation. */
+/** Consistent global snapshots of protocols and actor systems. */
 
 export {
   ActorAddress,

@@ -24,13 +24,15 @@ const Sharer = defineActor(import.meta, 'Sharer', {
 });
 
 describe('a value shared within a thread arrives uncopied', () => {
-  it('from a one-shot timer, while a periodic timer copies it and rejects it if it is not data', async () => {
+  it('from a one-shot timer and from a periodic timer', async () => {
     await using system = testSystem();
     const sharer = await system.spawn(Sharer);
     await sharer.ask.later();
     await system.advance(5);
     expect(await sharer.ask.said()).toEqual(['hello']);
-    await expect(sharer.ask.often()).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED' });
+    await sharer.ask.often();
+    await system.advance(5);
+    expect(await sharer.ask.said()).toEqual(['hello', 'hello']);
   });
 
   it('as a dead letter, if a timer finds the mailbox full', async () => {
