@@ -1,7 +1,6 @@
 export {
   type AttachOptions,
   type Availability,
-  type Availability,
   attach,
   LoadBalancer,
   type Member,
@@ -13,7 +12,6 @@ export {
   PhiAccrualDetector,
   type PhiAccrualFailureDetector,
   type PhiSettings,
-  type PickOptions,
   type PickOptions,
   type Profile,
   phiAccrualFailureDetector,
