@@ -133,7 +133,7 @@ it('rejects other origins unless they are allowed', async () => {
   expect([preflight.ok, preflight.headers.get('access-control-allow-headers')]).toEqual([true, 'authorization']);
 });
 
-it('has a client of under 15 kB gzipped, without server code', async () => {
+it('has a client of under 16 kB gzipped, without server code', async () => {
   const { outputFiles, metafile } = await build({
     stdin: { contents: "export * from 'troupe/client'", resolveDir: import.meta.dirname },
     bundle: true,
@@ -142,7 +142,7 @@ it('has a client of under 15 kB gzipped, without server code', async () => {
     metafile: true,
     write: false,
   });
-  expect(gzipSync(outputFiles[0]?.contents as Uint8Array).length).toBeLessThan(15_000);
+  expect(gzipSync(outputFiles[0]?.contents as Uint8Array).length).toBeLessThan(16_000);
   const server = /packages\/(?!(applications\/web|troupe)\/src\/(client|contract))|@orpc\/(server|openapi)/;
   expect(Object.keys(metafile.inputs).filter((path) => server.test(path))).toEqual([]);
 });

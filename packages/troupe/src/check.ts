@@ -28,6 +28,7 @@ export {
   HistoryRecorder,
   ILLEGAL,
   type IsolationLevel,
+  type JepsenOptions,
   type KeyValueOptions,
   keyValue,
   type LinearizabilityResult,

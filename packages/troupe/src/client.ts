@@ -1,1 +1,9 @@
-export { type Client, type ClientOptions, type ClientRef, createClient, GatewayError } from '@troupe/web/client';
+export {
+  type CallOptions,
+  type Client,
+  type ClientOptions,
+  type ClientRef,
+  createClient,
+  type FollowOptions,
+  GatewayError,
+} from '@troupe/web/client';

@@ -6,7 +6,11 @@ export {
   createRing,
   type Dht,
   type DhtCounters,
+  type DhtDurable,
   type DhtHandle,
+  type DhtOptions,
+  type DhtRecord,
+  type DhtState,
   type DhtStatus,
   type DhtStore,
   dht,
@@ -33,6 +37,7 @@ export {
   type StoreStatus,
   start,
   type TransferProgress,
+  type Value,
   type WriteOptions,
 } from '@troupe/dht/service';
 export type {} from './common-types.ts';

@@ -11,6 +11,7 @@ export {
   type LockMetadata,
   type LockOptions,
   type Locks,
+  type LocksOptions,
   type ServerStatus,
   type StartOptions,
   start,

@@ -1,4 +1,5 @@
 export {
+  type ClusterAccessOptions,
   type ClusterProcessOptions,
   type ClusterStatus,
   type ClusterStatusChecks,

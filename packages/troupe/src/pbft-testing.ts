@@ -1,9 +1,11 @@
 /** Byzantine replicas for tests and simulations. */
 
 export {
+  type Batch,
   type Behaviour,
   type ByzantineOptions,
   byzantine,
+  type ClientRequest,
   decode,
   type Frame,
   type Message,

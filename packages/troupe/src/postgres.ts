@@ -1,4 +1,6 @@
 export {
+  type ClusterAccessOptions,
+  type ClusterProcessOptions,
   type ClusterStatus,
   type ClusterStatusChecks,
   clusterStatus,

@@ -1,4 +1,5 @@
 export {
+  type AdmissionOptions,
   type AttachOptions,
   attach,
   type CancelOptions,
@@ -23,6 +24,7 @@ export {
   type MessageSelector,
   type MessageState,
   type MessagesOptions,
+  type Named,
   type PurgeOptions,
   publish,
   type QueueDefinition,

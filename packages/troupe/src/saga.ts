@@ -25,6 +25,7 @@ export {
   type StartOptions,
   type Step,
   type StepAttempt,
+  type StepContext,
   type StepError,
   type StepInfo,
   StepRejection,

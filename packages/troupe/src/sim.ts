@@ -1,6 +1,6 @@
 /** The deterministic simulator and the model checker, which run cores and actors under virtual time and faults. */
 
-export type { FrameType } from '@troupe/actors';
+export type { FrameHead, FrameType } from '@troupe/actors';
 export {
   type ActorExploration,
   type ActorExplorationReport,
@@ -38,6 +38,7 @@ export {
   drawAsHtml,
   drawAsSvg,
   drawForTerminal,
+  type EventDescription,
   type Evidence,
   type ExhaustiveBounds,
   type ExhaustiveReport,
@@ -96,6 +97,7 @@ export {
   runActors,
   runProcesses,
   SANDBOX_DEFAULTS,
+  type SandboxOptions,
   type Sent,
   type ShrunkRun,
   type SimulatedBroker,
@@ -110,6 +112,7 @@ export {
   type Span,
   type StateField,
   type Story,
+  type Strategy,
   type SystemModel,
   simulate,
   simulatedPostgres,

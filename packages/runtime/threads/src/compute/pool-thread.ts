@@ -132,7 +132,7 @@ export class PoolThread {
     this.owner.onStarted(this);
   }
 
-  import(module: TaskModule): void {
+  importModule(module: TaskModule): void {
     this.importing = module;
     this.importRequestedAt = sharedNow();
     if (this.isStarted) this.sendImport(module);

@@ -146,7 +146,7 @@ describe('a batched request', () => {
     };
     members.add(a, { ask: { request } } as unknown as MemberRef);
     const reader = members.reader('read-index');
-    expect(await reader.read({ kind: 'copy' }, { timeout: 3_600_000 })).toBe('copied');
+    expect(await reader.read({ kind: 'position' }, { timeout: 3_600_000 })).toBe('copied');
     expect(given[0]).toBeGreaterThan(3_500_000);
     reader.close(new Error('over'));
   });
