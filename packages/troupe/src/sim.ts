@@ -21,6 +21,7 @@ export {
   type BrokerFaults,
   type Choice,
   type Chooser,
+  type ClientCall,
   type ClientWorld,
   type ClockFaults,
   coreRunnable,

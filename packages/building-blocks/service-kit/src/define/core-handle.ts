@@ -13,7 +13,9 @@ import { type Cancellation, runCancellable } from './cancellation.ts';
 import type { MemberStatus, Members } from './members.ts';
 import { serviceBackup } from './service-backup.ts';
 import { type IndicationListener, type Subscription, subscribe } from './subscription.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { decodeValue, valueEncoder } from './values.ts';
+
+const encodeValue = valueEncoder();
 
 /** The options of `handle.request`. */
 export interface CoreRequestOptions extends RequestOptions {

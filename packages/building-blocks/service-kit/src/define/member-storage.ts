@@ -13,7 +13,7 @@ import { volumeStorage } from '../volumes/volume-storage.ts';
 import { Volumes } from '../volumes/volumes.ts';
 import { Copier, copiers } from './member-copy.ts';
 import { diskWrites, type Member, NO_RECORDS } from './member-core.ts';
-import { decodeValue, encodeValue } from './values.ts';
+import { decodeValue, valueEncoder } from './values.ts';
 
 /** A store opens only for the identity that it was created with. */
 export interface Identity {
@@ -37,7 +37,7 @@ export interface StoreChecks {
 const FORMAT = 1;
 const LOG = 'service';
 const foreign = 'TROUPE_SERVICE_FOREIGN_STORE';
-const values = { encode: encodeValue, decode: decodeValue };
+const logOptions = () => ({ foreign, values: { encode: valueEncoder(), decode: decodeValue } }) as const;
 
 export const volumes: Volumes = new Volumes({
   missing: 'TROUPE_SERVICE_STORE_MISSING',
@@ -74,14 +74,14 @@ export async function restoreLog(
 
 /** Returns a log whose loads pass on its attachments. */
 function adoptingLog(core: Core<Member>, store: LogStore, checks: StoreChecks | undefined): RecordLog<Member> {
-  const log = new RecordLog(core, store, { foreign, values });
+  const log = new RecordLog(core, store, logOptions());
   log.onAttachment = (attachment) => checks?.adopt(store, attachment);
   return log;
 }
 
 /** Replaces the durable state in a restored log with the result of `raise`. @throws TROUPE_OPTION_INVALID */
 export function raiseRestored(volume: Volume, core: Core<Member>, raise: (durable: unknown) => unknown): void {
-  const log = new RecordLog(core, volume.open(LOG), { foreign, values });
+  const log = new RecordLog(core, volume.open(LOG), logOptions());
   const raised = raise(log.load());
   if (raised === undefined) throw optionInvalid('the result of raiseCounters', 'the new durable state', raised);
   log.replace(raised);
@@ -128,7 +128,7 @@ export function memberStorage(
     mustHaveIdentity(volume, location.path, identity);
     const store = volume.open(LOG);
     copier.store = opened = store;
-    const log = new RecordLog(core, store, { foreign, values });
+    const log = new RecordLog(core, store, logOptions());
     log.beforeCompaction = () => copier.beforeCompaction(store);
     copier.attached = checks && (() => checks.attachmentsOf(store).flatMap((each) => log.attachmentEntries(each)));
     return {

@@ -10,20 +10,23 @@ import { Decoder, Encoder } from '@troupe/codec';
 /** The limit for a member's whole durable state, which is encoded as one value. */
 const BYTES_MAX = 2 ** 30;
 
-const encoder = new Encoder({ inspector: nodeInspector(), maxBytes: BYTES_MAX });
 const decoder = new Decoder();
 
 /**
- * Returns one self-contained frame.
+ * Returns a function that encodes a value as one self-contained frame. The bytes depend on the shapes that it has seen
+ * before, so each store has its own, and a simulated run does not depend on an earlier one.
  *
- * @throws TROUPE_VALUE_REFUSED, TROUPE_OPTION_INVALID
+ * The function throws TROUPE_VALUE_REFUSED and TROUPE_OPTION_INVALID.
  */
-export function encodeValue(value: unknown): Uint8Array {
-  encoder.assertIdle();
-  encoder.reset();
-  const bytes = encoder.encode(value);
-  if (encoder.transfers.length > 0) throw optionInvalid('the value', 'free of moved or shared memory', value);
-  return bytes;
+export function valueEncoder(): (value: unknown) => Uint8Array {
+  const encoder = new Encoder({ inspector: nodeInspector(), maxBytes: BYTES_MAX });
+  return (value) => {
+    encoder.assertIdle();
+    encoder.reset();
+    const bytes = encoder.encode(value);
+    if (encoder.transfers.length > 0) throw optionInvalid('the value', 'free of moved or shared memory', value);
+    return bytes;
+  };
 }
 
 export function decodeValue(bytes: Uint8Array): unknown {
