@@ -1,6 +1,7 @@
 /** The wrappers of `Promise.race` and `Promise.any` do not affect other code. */
+
+import { Operations } from '@troupe/workflow/internal';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Operations } from '../../packages/applications/workflow/src/execution/operations.ts';
 import { define, never, setUp } from './fixtures/kit.ts';
 
 type Combinator = (members: Iterable<unknown>) => Promise<unknown>;

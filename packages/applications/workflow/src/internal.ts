@@ -1,3 +1,4 @@
+export { Operations } from './execution/operations.ts';
 export { tryRun } from './preflight.ts';
 export { Run } from './run/run.ts';
 export { WorkflowNode } from './run/workflow-node.ts';
