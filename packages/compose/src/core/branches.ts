@@ -76,7 +76,7 @@ class Fork {
   #outcome: Outcome | undefined;
   /** The branches that were running when the outcome was decided. */
   #losers: Set<Waiting<unknown>> | undefined;
-  /** Set once `start` has returned, and unset while the losers are told to end. */
+  /** Undefined until `start` returns, and while the branches that lost are being stopped. */
   #onEnd: Continuation | undefined;
 
   constructor(runner: BranchRunner, branches: readonly Waiting<unknown>[], isRace: boolean) {
