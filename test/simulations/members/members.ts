@@ -27,13 +27,17 @@ const CALL = { timeout: 2_000 } as const;
 const CHANGE = { timeout: 6_000 } as const;
 const CONDITIONS = ['a change is interrupted', 'a lost disk is replaced', 'a backup is taken during the changes'];
 
+/** `upgrade` cannot tell a crash or a replacement during a rehearsal from one that `migrate` has caused. */
+const isInterruptedRehearsal = (error: unknown): boolean =>
+  isTroupeError(error, 'TROUPE_MIGRATE_FAILED') && error.data['hasRestarted'] === true;
+
 /** Repeats a step while faults make it fail. */
 async function untilSuccess<T>(world: World, step: () => Promise<T>): Promise<T> {
   for (; ; await world.sleep(100 + world.choose('pause', 200))) {
     try {
       return await step();
     } catch (error) {
-      if (!isFault(error)) throw error;
+      if (!isFault(error) && !isInterruptedRehearsal(error)) throw error;
       world.observed.waitsFor = (error as Error).message;
     }
   }
