@@ -1,5 +1,6 @@
 /** An operator's calls, which several workloads list among their operations. */
-import type { MemberChanges, ReplicaComparison } from '@troupe/service-kit';
+import { Receptionist } from '@troupe/actors/host';
+import { clientHost, type MemberChanges, type ReplicaComparison } from '@troupe/service-kit';
 import type { Caller } from './workload.ts';
 
 /** The member that `changeMembers` takes out of its group. */
@@ -25,6 +26,12 @@ export function replaceMember(
   member: string,
 ): Promise<void> {
   return (handle.group ?? handle).replaceMember(member, options);
+}
+
+/** Returns whether a member change in this process waits for the process of a member. Call it on the main node. */
+export function isInviting({ owner }: Caller<unknown>, member: string): boolean {
+  const registrations = [...clientHost(owner).kernel.use(Receptionist).registrations()];
+  return registrations.some(([key]) => key.startsWith('troupe/invitation/') && key.endsWith(`"${member}"]`));
 }
 
 interface Comparable {

@@ -4,7 +4,7 @@ import { nats } from '@troupe/nats';
 import { isTroupeError } from '@troupe/protocol';
 import type { SimulatedProcess } from '@troupe/sim';
 import { type CreateOptions, createSystem } from '@troupe/threads';
-import { compareReplicas, replaceMember } from './administration.ts';
+import { compareReplicas, isInviting, replaceMember } from './administration.ts';
 import type { Run } from './run.ts';
 import type { Caller, Result, Settings, Workload } from './workload.ts';
 import { ALL_WORKLOADS } from './workloads/index.ts';
@@ -128,7 +128,7 @@ async function perform(
   surroundings: Omit<Caller<unknown>, 'handle' | 'options'>,
 ): Promise<Result<unknown>> {
   const workload = workloadOf(service);
-  const operation = Reflect.get({ compareReplicas, replaceMember, ...workload.operations }, name) as (
+  const operation = Reflect.get({ compareReplicas, isInviting, replaceMember, ...workload.operations }, name) as (
     caller: Caller<unknown>,
     argument: unknown,
   ) => unknown;

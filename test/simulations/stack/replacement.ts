@@ -10,7 +10,7 @@ import { Clients, type World } from './clients.ts';
 import { focusOnEach, type ServiceSimulation } from './focus.ts';
 import { propertiesOf } from './properties.ts';
 import { PROCESSES, Run } from './run.ts';
-import type { Placement, Workload } from './workload.ts';
+import type { Placement, Result, Workload } from './workload.ts';
 import { ALL_WORKLOADS } from './workloads/index.ts';
 
 /** The scenario ends the delays itself, after the power loss. */
@@ -20,6 +20,9 @@ const CONDITIONS = ['while idle', 'under load', 'on threads', 'across processes'
 const PAUSE_MAX = 400;
 const INTERRUPTION_TICKS = 600;
 const INVITATION_TICKS = 6_000;
+const INVITATION_POLL_TICKS = 100;
+/** Idle time costs as much as a replacement, so the operator rarely waits until the old process has been evicted. */
+const INVITED_START_TICKS = [20, 20, 20, 20, 300, 300, 1_000, 6_000];
 const DISK_TICKS = [0, 5, 20];
 /** A disk that stayed slower than the load would rightly keep its member from catching up. */
 const SLOW_DISK_TICKS = 20_000;
@@ -169,12 +172,15 @@ async function replace(world: World, run: ReplacementRun, member: string): Promi
 /** Calls `replaceMember` in another process, and returns while that call waits for the member's process. */
 async function invite(world: World, { workload }: ReplacementRun, member: string): Promise<void> {
   const timeout = 60_000;
-  const request = { service: workload.name, name: 'replaceMember', argument: member, timeout, abortAfter: timeout };
-  const other = member === 'a' ? 'b' : 'a';
-  void world
-    .call(other, (application) => application.perform({ ...request, isFromActor: false }), { timeout })
-    .catch(() => {});
-  await world.sleep(INVITATION_TICKS);
+  const request = { service: workload.name, argument: member, timeout, abortAfter: timeout, isFromActor: false };
+  const call = (name: string): Promise<Result<unknown>> =>
+    world.call(member === 'a' ? 'b' : 'a', (application) => application.perform({ ...request, name }), { timeout });
+  const isInviting = (): Promise<boolean> =>
+    call('isInviting').then((result) => result.type === 'ok' && !!result.value);
+  call('replaceMember').catch(() => {});
+  for (const end = world.now + INVITATION_TICKS; world.now < end && !(await isInviting()); )
+    await world.sleep(INVITATION_POLL_TICKS);
+  await world.sleep(world.pick('delay of the invited process', INVITED_START_TICKS));
 }
 
 const REPAIRABLE = ALL_WORKLOADS.filter(({ canJoin, refills, bootstrap }) => canJoin || refills || bootstrap);
