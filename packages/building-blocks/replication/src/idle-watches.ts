@@ -15,6 +15,12 @@ import { type Bounds, bounds } from './key-range.ts';
 /** Up to this many watches follow the store alone, because a wait in a feed delays a change by a round trip. */
 const ALONE_MAX = threshold('replication.idle-watches.aloneMax', 8, [0, 1]);
 
+/**
+ * After changes that concern none of its watches, a feed pauses, so that it does not query after every commit. In a busy
+ * store the pause is shorter, and lasts about this many revisions, so that the feed stays within the history.
+ */
+const PAUSE = { milliseconds: 10, revisions: 256 } as const;
+
 /** How far a watch has read. */
 export interface Cursor {
   after: number;
@@ -25,6 +31,9 @@ export interface KeySource {
   /** Yields the answers of the store, which need no values. It moves the cursor past each answer first. */
   follow(range: Bounds, cursor: Cursor, options: RequestOptions): AsyncIterable<ChangesAnswer>;
   isCompacted(error: unknown): boolean;
+  now(): number;
+  /** Ends early if the store's handle closes. */
+  sleep(milliseconds: number): Promise<void>;
 }
 
 export class IdleWatches {
@@ -76,6 +85,7 @@ class Feed {
   /** By their prefix. */
   readonly #waiters = new SetsByKey<string, Waiter>();
   #prefixLengthMax = 0;
+  #released = 0;
   #running: { readonly prefix: string; readonly ending: AbortController } | undefined;
 
   constructor(source: KeySource, cursor: Cursor, timeout: number | undefined, onEmpty: () => void) {
@@ -98,6 +108,7 @@ class Feed {
   release(waiter: Waiter): void {
     if (!this.#waiters.delete(waiter.prefix, waiter)) return;
     if (this.cursor.after > waiter.cursor.after) Object.assign(waiter.cursor, this.cursor);
+    this.#released++;
     waiter.resolve();
     if (this.#waiters.size > 0) return;
     this.#running?.ending.abort();
@@ -108,12 +119,18 @@ class Feed {
     const cursor = { ...this.cursor };
     const options = { signal, ...(this.#timeout !== undefined && { timeout: this.#timeout }) };
     let failure: { readonly error: unknown } | undefined;
+    let answeredAt = this.#source.now();
     try {
       for await (const { changes } of this.#source.follow(bounds({ prefix }), cursor, options)) {
         // The answer may lack the keys of a waiter that has joined since.
         if (signal.aborted) return;
+        const [released, revisions] = [this.#released, cursor.after - this.cursor.after];
         for (const { key, revision } of changes) this.#onChange(key, revision);
         this.cursor = { ...cursor };
+        const elapsed = this.#source.now() - answeredAt;
+        answeredAt += elapsed;
+        if (revisions === 0 || this.#released > released) continue;
+        await this.#source.sleep(Math.min(PAUSE.milliseconds, Math.floor((elapsed * PAUSE.revisions) / revisions)));
       }
     } catch (error) {
       if (!this.#source.isCompacted(error)) failure = { error };

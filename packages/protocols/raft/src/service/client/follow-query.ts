@@ -33,10 +33,8 @@ export async function* follow<Query, Answer>(
 ): AsyncGenerator<Answer, void> {
   checkRequestOptions('handle.follow', options, ['hasMore']);
   const { timeout = TIMEOUT_DEFAULT, signal, hasMore } = options;
-  const updates = new Updates();
+  using updates = new Updates(handle);
   const isOver = (): boolean => signal?.aborted === true;
-  // After an abort the caller may never call `next` again, so the listener must end the subscription itself.
-  using subscription = handle.watch((event) => (isOver() ? subscription() : updates.take(event)));
   // After the handle's owner has ended no timer fires, so closing must wake the wait.
   using _closing = handle.onClose(() => updates.wakeUp());
   let position = 0;
@@ -98,23 +96,39 @@ async function askOf(
 /** The indications after which the query is repeated. A leader change may mean that the followed member has stopped. */
 const UPDATES: ReadonlySet<string> = new Set(['leader-changed', 'applied', 'log-snapshot-installed', 'removed']);
 
-/** Tracks whether the followed member may have a new answer. */
-class Updates {
+/**
+ * Tracks whether the followed member may have a new answer. It listens only until the first such event, so a caller that
+ * does not continue its loop costs nothing.
+ */
+class Updates implements Disposable {
+  private readonly handle: FollowingHandle;
+  private subscription: Subscription | undefined;
   private node: NodeId | undefined;
   private isThere = false;
   private wake: (() => void) | undefined;
 
+  constructor(handle: FollowingHandle) {
+    this.handle = handle;
+  }
+
+  [Symbol.dispose](): void {
+    this.subscription?.();
+    this.subscription = undefined;
+  }
+
   from(node: NodeId | undefined): void {
+    this.subscription ??= this.handle.watch((event) => this.take(event));
     this.node = node;
     this.isThere = false;
   }
 
-  take({ node, indication: { kind } }: RaftEvent): void {
+  private take({ node, indication: { kind } }: RaftEvent): void {
     if (!UPDATES.has(kind) || (kind !== 'leader-changed' && node !== this.node)) return;
     this.wakeUp();
   }
 
   wakeUp(): void {
+    this[Symbol.dispose]();
     this.isThere = true;
     this.wake?.();
   }
