@@ -70,8 +70,7 @@ const ROWS: [scenario: keyof typeof SCENARIOS, engines: Engine[], edits: string[
   ['replaced member', ['raft'], ALL_BUT_RESTORE],
   ['replaced member', ['pbft'], BASIC],
   ['replaced member', ['total order', 'causal'], [...BASIC, 'renamed handler']],
-  // Without a total order, members exchange only calls, so a member that lags always runs them with the current code.
-  ['lagging member', ['raft', 'paxos', 'pbft', 'total order'], BASIC],
+  ['lagging member', ['raft', 'paxos', 'pbft', 'total order', 'causal'], BASIC],
   ['backup', ['raft', 'total order', 'causal'], ['changed apply']],
 ];
 
@@ -120,6 +119,8 @@ it.each(sweep(CELLS.toSorted((a, b) => rank(a) - rank(b))))(
       await allUp(world);
       for (const run of runs) {
         if (run !== runs[0]) await world.upgrade('a', mainOf(run));
+        // Without a total order, a member that has lagged gets the snapshot after a comparison.
+        if (engine === 'causal' && runs.at(-2)?.without && run === runs.at(-1)) await world.sleep(5_000);
         for (const cents of run.amounts) {
           version.code.add(plain, cents);
           await world.call('a', (ledger) => ledger.write(version.code.handler, cents));

@@ -74,6 +74,7 @@ export class Call {
     const { signal } = this.#controller;
     while (this.#timeLeft > 0) {
       const candidates = this.#candidates();
+      let stopped = 0;
       for (const id of candidates) {
         const ref = this.#members.reachable(id);
         const timeout = Math.min(this.#timeLeft, this.#attemptTimeout);
@@ -84,7 +85,10 @@ export class Call {
         if (outcome.kind !== 'replied') this.#onFailure(id, outcome, candidates.length, sentAt);
         else if ((outcome.reply as { readonly kind?: unknown } | null)?.kind === LEFT) this.#onLeft(id, candidates);
         else return outcome.reply;
+        if (outcome.kind === 'unreached' && isTroupeError(outcome.error, 'TROUPE_STATE_DIFFERS')) stopped++;
       }
+      // Such a member does not return before its program has changed.
+      if (stopped > 0 && stopped === candidates.length && !this.#record.mayHaveEffect) throw this.#record.last;
       await this.#record.pause(this.#lifetime, PAUSE);
     }
     throw this.#error();

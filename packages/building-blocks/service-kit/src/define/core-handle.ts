@@ -65,8 +65,8 @@ export class CoreHandle<S extends CoreShape, Details = undefined> extends Durabl
    * stored, so it cannot contain refs.
    *
    * @throws (rejects) TROUPE_SERVICE_OUTCOME_UNKNOWN if the request may have taken effect. After any other
-   * TROUPE_SERVICE_… error, TROUPE_OPTION_INVALID or TROUPE_VALUE_REFUSED, it had no effect. The exception is
-   * TROUPE_SERVICE_MEMBER_LEFT, where the layers above a crash-stop layer have handled it at that member.
+   * TROUPE_SERVICE_… error, TROUPE_STATE_DIFFERS, TROUPE_OPTION_INVALID or TROUPE_VALUE_REFUSED, it had no effect. The
+   * exception is TROUPE_SERVICE_MEMBER_LEFT, where the layers above a crash-stop layer have handled it at that member.
    * @example
    * ```ts
    * await handle.request({ kind: 'write', value: 'blue' }, { timeout: 1_000 });

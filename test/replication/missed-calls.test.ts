@@ -1,0 +1,190 @@
+/** Without a total order, a member that runs missed calls with other code still ends with the outcome that they had. */
+import { currentDisk } from '@troupe/service-kit';
+import { durableCausal, durableFifo } from 'troupe/broadcast';
+import { defineReplicated, replicated } from 'troupe/compose';
+import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
+import { mainOf, simulate, until, use, type World } from '../services/fixtures/simulated.ts';
+import { allUp } from '../simulate.ts';
+
+type Any = any;
+type Handlers = Record<string, (state: Any, amount: number) => unknown>;
+
+const free: Handlers = { add: (state, amount) => (state.total += amount) };
+const rebuilt: Handlers = { add: (s, n) => (s.total += n) };
+const edited: Handlers = { add: (state, amount) => (state.total += amount - 10) };
+/** Every fee has the same source text. */
+const withFee = (fee: number): Handlers => ({ add: (state, amount) => (state.total += amount - fee) });
+
+let definitions = 0;
+
+const add = (world: World, member: string, amount: number): Promise<number> =>
+  world.call(member, ({ handle }) => handle.ask.add(amount, { member }));
+const totalAt = (world: World, member: string): Promise<number> =>
+  use(world, member, (handle) => handle.ask.total(undefined, { member }));
+
+async function settledTotals(world: World, members: string): Promise<number[]> {
+  await world.sleep(6_000);
+  for (const member of members) await until(world, member, 'isHealthy');
+  return await Promise.all([...members].map((member) => totalAt(world, member)));
+}
+
+describe.each([
+  ['causal', durableCausal],
+  ['FIFO', durableFifo],
+])('a %s table', (_, broadcast) => {
+  function group(members: string, padding = '') {
+    const processes = [...members];
+    function main(on: Handlers, join = false) {
+      const reads = { total: ({ total }: Any) => total };
+      const table = replicated({ init: () => ({ total: 0, padding }), on, reads } as Any, broadcast() as Any);
+      const Bank = defineReplicated({ url: `${import.meta.url}?${definitions++}` }, 'Bank', table, 'broadcast');
+      return mainOf(Bank as never, { processes, storage: { directory: '/data', join } });
+    }
+    return {
+      main,
+      run: (on: Handlers, scenario: (world: World) => Promise<void>, seed = 0) =>
+        simulate(processes, main(on), (world) => allUp(world).then(() => scenario(world)), seed),
+      /** Stops all of these members cleanly, and then starts them with other code. */
+      async deploy(world: World, on: Handlers, names = members): Promise<void> {
+        await world.sleep(500);
+        for (const name of names) if (world.status(name) === 'up') await world.stop(name);
+        await Promise.all([...names].map((name) => world.upgrade(name, main(on))));
+        for (const name of names) await world.whenUp(name);
+      },
+    };
+  }
+
+  it.each([
+    { members: 'abc', down: 'c', how: 'stop', old: free, next: edited },
+    { members: 'abc', down: 'c', how: 'kill', old: free, next: edited },
+    { members: 'ab', down: 'a', how: 'stop', old: free, next: edited },
+    { members: 'abc', down: 'ab', how: 'stop', old: free, next: edited },
+    { members: 'abc', down: 'a', how: 'stop', old: withFee(0), next: withFee(10) },
+  ] as const)('keeps the past of $members after an edit while $down was down ($how)', async (row) => {
+    const { members, down, how, old, next } = row;
+    const { run, deploy } = group(members);
+    const writer = [...members].find((name) => !down.includes(name)) as string;
+    await run(old, async (world) => {
+      for (const name of down) await world[how](name);
+      for (const amount of [100, 100.5, 100]) await add(world, writer, amount);
+      await deploy(world, next);
+      expect(await settledTotals(world, members)).toEqual([...members].map(() => 300.5));
+      await add(world, down[0] as string, 100);
+      await world.sleep(500);
+      for (const name of members) world.kill(name, { powerLoss: true });
+      await Promise.all([...members].map((name) => world.start(name)));
+      expect(await settledTotals(world, members)).toEqual([...members].map(() => 390.5));
+    });
+  });
+
+  it('corrects a member that has missed two edits, and is stopped before the comparison', async () => {
+    const { run, deploy } = group('abc');
+    await run(withFee(0), async (world) => {
+      await world.stop('a');
+      await add(world, 'b', 100);
+      await deploy(world, withFee(10), 'bc');
+      await add(world, 'c', 100);
+      await deploy(world, withFee(30));
+      await world.sleep(200);
+      expect(await totalAt(world, 'a')).toBe(140);
+      await deploy(world, withFee(30));
+      expect(await settledTotals(world, 'abc')).toEqual([190, 190, 190]);
+    });
+  });
+
+  it('corrects the members that have run the calls of an edited member with the old code', async () => {
+    const { run, deploy } = group('abc');
+    await run(free, async (world) => {
+      await deploy(world, edited, 'c');
+      expect(await add(world, 'c', 100)).toBe(90);
+      expect(await settledTotals(world, 'abc')).toEqual([90, 90, 90]);
+    });
+  });
+
+  it('corrects a member with a state of several pages while calls continue', async () => {
+    const { run, deploy } = group('abc', 'x'.repeat(2_500_000));
+    await run(free, async (world) => {
+      await world.stop('c');
+      await add(world, 'a', 100);
+      await deploy(world, edited);
+      // Calls then arrive while the state is in transit.
+      world.broker.slow('a', 40);
+      let [total, last] = [100, 0];
+      for (const end = world.now + 6_000; world.now < end; total += 2) {
+        await add(world, 'a', 11);
+        await world.sleep(100);
+        last = await add(world, 'c', 11);
+        await world.sleep(100);
+      }
+      expect(last).toBe(total);
+      expect(await settledTotals(world, 'abc')).toEqual([total, total, total]);
+    });
+  });
+
+  it.each(sweep([0, 1, 2, 3, 4, 5]))('never stops rebuilt code that adds fractions (seed %i)', async (seed) => {
+    const { run, deploy } = group('abc');
+    let sum = 0;
+    async function addConcurrently(world: World, members: string): Promise<void> {
+      for (let round = 0; round < 8; round++) {
+        const amounts = [...members].map(() => (1 + world.choose('amount', 1_000)) / 7);
+        await Promise.all(amounts.map((amount, at) => add(world, members[at] as string, amount)));
+        for (const amount of amounts) sum += amount;
+      }
+    }
+    async function scenario(world: World): Promise<void> {
+      await world.stop('c');
+      await addConcurrently(world, 'ab');
+      await deploy(world, rebuilt, 'ac');
+      await addConcurrently(world, 'abc');
+      await world.sleep(1_000 + world.choose('kill', 3_000));
+      world.kill('c', { powerLoss: true });
+      await world.start('c');
+      for (const total of await settledTotals(world, 'abc')) expect(total).toBeCloseTo(sum, 6);
+    }
+    await run(free, scenario, seed);
+  });
+
+  it('stops a member that crashed before an edit, until it runs the previous code or is replaced', async () => {
+    const { run, deploy, main } = group('abc');
+    await run(free, async (world) => {
+      await add(world, 'a', 100);
+      await world.sleep(500);
+      world.kill('b');
+      world.kill('c');
+      await add(world, 'a', 100);
+      await deploy(world, edited);
+      for (const name of 'bc')
+        await expect(totalAt(world, name)).rejects.toMatchObject({
+          code: 'TROUPE_STATE_DIFFERS',
+          message: expect.stringContaining('Start the previous code'),
+        });
+      await deploy(world, free, 'bc');
+      await deploy(world, edited, 'b');
+      await world.stop('c');
+      await world.upgrade('c', async (setup) => {
+        await currentDisk().remove('/data/c');
+        return await main(edited, true)(setup);
+      });
+      expect(await settledTotals(world, 'abc')).toEqual([200, 200, 200]);
+    });
+  });
+
+  it('stops a member that lacks the handler of a missed call, until it runs the previous code', async () => {
+    const { run, deploy } = group('abc');
+    const renamed = { credit: free['add'] } as Handlers;
+    await run(free, async (world) => {
+      await world.stop('c');
+      await add(world, 'a', 100);
+      await deploy(world, renamed);
+      await world.sleep(2_000);
+      await expect(totalAt(world, 'c')).rejects.toMatchObject({
+        code: 'TROUPE_STATE_DIFFERS',
+        message: expect.stringMatching(/no handler "add".* Start it with the code that made the call/),
+      });
+      await deploy(world, free, 'c');
+      await deploy(world, renamed, 'c');
+      expect(await settledTotals(world, 'abc')).toEqual([100, 100, 100]);
+    });
+  });
+});
