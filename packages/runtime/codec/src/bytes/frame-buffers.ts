@@ -11,6 +11,9 @@ const KEPT_BYTES_MAX = 256 * 1024;
 /** Growing steeply costs little, because the pages of a buffer take no memory until they are written. */
 const GROWTH = 16;
 
+/** Where a frame that is posted may be left: in the caller's memory, or in the reused buffer. */
+export type FrameTarget = Uint8Array | 'lent';
+
 export class FrameBuffers {
   private readonly bytesMax: number;
   private kept: Uint8Array = new Uint8Array(0);
@@ -21,8 +24,9 @@ export class FrameBuffers {
     this.bytesMax = bytesMax;
   }
 
-  first(): Uint8Array {
-    return this.atLeast(withMargin(this.recent));
+  first(target: FrameTarget | undefined): Uint8Array {
+    const wanted = withMargin(this.recent);
+    return typeof target === 'object' && target.length >= wanted ? target : this.atLeast(wanted);
   }
 
   /** Returns the next buffer for a frame of at least `needed` bytes that overflowed `buffer`. */
@@ -39,13 +43,11 @@ export class FrameBuffers {
     return frame.buffer === this.kept.buffer;
   }
 
-  /**
-   * @param mayBeView Whether the frame may be a view of a buffer that it fills more than half of. That saves a copy.
-   * @param mayLend Whether the frame may be a view of the reused buffer.
-   */
-  finish(buffer: Uint8Array, end: number, mayBeView: boolean, mayLend: boolean): Uint8Array {
+  /** With a target, the frame may also be a view of a new buffer that it fills more than half of. That saves a copy. */
+  finish(buffer: Uint8Array, end: number, target: FrameTarget | undefined): Uint8Array {
     this.recent = Math.max(end, Math.floor(this.recent / 2));
-    const isView = buffer === this.kept ? mayLend : mayBeView && 2 * end > buffer.length;
+    const isView =
+      buffer === this.kept ? target === 'lent' : buffer === target || (target !== undefined && 2 * end > buffer.length);
     return isView ? buffer.subarray(0, end) : buffer.slice(0, end);
   }
 

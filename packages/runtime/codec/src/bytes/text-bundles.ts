@@ -26,6 +26,7 @@ const FLAG_BITS = 2;
 export class BundleWriter {
   /** The strings of the open bundle, joined. */
   private text = '';
+  private length = 0;
   /** The offset of the open bundle's distance field, or -1 if no bundle is open. */
   private distanceAt = -1;
 
@@ -34,12 +35,12 @@ export class BundleWriter {
   }
 
   /** Writes a string of at most `BUNDLED_LENGTH_MAX` characters. @throws OVERFLOW */
-  add(out: ByteWriter, text: string, start: number): number {
-    const { length } = text;
-    const at = this.isOpen && this.text.length + length <= BUNDLE_LENGTH_MAX ? start : this.open(out, start);
+  add(out: ByteWriter, text: string, length: number, start: number): number {
+    const at = this.isOpen && this.length + length <= BUNDLE_LENGTH_MAX ? start : this.open(out, start);
     out.require(at + 2);
     out.view.setUint16(at, (Token.Bundled << 8) | length);
     this.text += text;
+    this.length += length;
     return at + 2;
   }
 
@@ -53,8 +54,7 @@ export class BundleWriter {
 
   /** Writes the text of the open bundle. @throws OVERFLOW */
   close(out: ByteWriter, at: number): number {
-    const { text, distanceAt } = this;
-    const { length } = text;
+    const { text, length, distanceAt } = this;
     const { bytes } = out;
     const isWide = out.isWide(text);
     // Node.js makes an extra copy of code units at an odd address.
@@ -74,6 +74,7 @@ export class BundleWriter {
   /** Discards the open bundle. */
   clear(): void {
     this.text = '';
+    this.length = 0;
     this.distanceAt = -1;
   }
 }

@@ -244,3 +244,29 @@ test('a damaged frame decodes or is malformed, and an untrusted decoder rejects 
   for (const frame of [encodeTwice().frame, threadStream().encoder.encode('text '.repeat(40))])
     expect(() => new Decoder({ untrusted: true }).decode(frame, 0, frame.length)).toThrow('Cannot decode');
 });
+
+test('long arrays of numbers arrive or are rejected as in the portable encoding, however V8 stores them', () => {
+  const { send } = threadStream();
+  // The stream compares hidden classes only after heavy use.
+  send(list(100_000, (n) => n));
+  const kinds = {
+    packed: (step: number) => list(300, (n) => n * step),
+    holey: (step: number) => new Array(300).fill(0).map((_, n) => n * step),
+    generic: (step: number) => ['a', ...list(300, (n) => n * step)].slice(1),
+  };
+  const edits: ((array: unknown[]) => unknown)[] = [
+    () => {},
+    (array) => Reflect.deleteProperty(array, 7),
+    (array) => (array.length = 400),
+    (array) => Object.assign(array, { unit: 'cm' }),
+    (array) => Object.assign(array, { [Symbol('unit')]: 'cm' }),
+    ...[-0, Number.NaN, 2 ** 31, -(2 ** 31), undefined, '7'].map((last) => (array: unknown[]) => array.push(last)),
+  ];
+  for (const make of Object.values(kinds))
+    for (const step of [1, -3, 0.25])
+      for (const [padding, edit] of edits.entries()) {
+        const value = ['x'.repeat(padding), make(step)] as const;
+        edit(value[1]);
+        expect(difference(outcome(send, value), outcome(sendPortably, value))).toBeUndefined();
+      }
+});

@@ -23,7 +23,10 @@ const copier = new Copier({ inspector });
 /** The paths on which a value stays in the process. */
 export const IN_PROCESS: readonly (readonly [string, Send])[] = [
   ['a copy', (value) => copier.copy(value)],
-  ['a frame for a thread', stream((encoder, value) => encoder.encodeToPost(value), true)],
+  [
+    'a frame for a thread',
+    stream((encoder, value) => encoder.encodeToPost(value, new Uint8Array(new SharedArrayBuffer(256))), true),
+  ],
 ];
 
 /** The paths on which a value is stored or sent to another process. */

@@ -75,6 +75,7 @@ class FieldFilter {
   }
 
   isSentWhole({ key, value }: ErrorField): boolean {
+    if (typeof value === 'string' || typeof value === 'number') return true;
     if (findUnsendable(value, this.rules) !== undefined) return false;
     if (!REQUEST_KEY.test(key) || !this.isOpen(value) || !isRequest(value)) return true;
     return !this.hasCredentials(value) && !this.hasCredentials(readField(value, 'headers'));

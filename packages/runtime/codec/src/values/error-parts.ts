@@ -46,6 +46,9 @@ const BASES: ReadonlyMap<string, ErrorClass> = new Map<string, ErrorClass>([
 ]);
 const baseNames = new Map<object, string>([...BASES].map(([name, { prototype }]) => [prototype, name]));
 
+/** The own keys of a new error of each base class, other than `stack`. */
+const initialKeys = new Map<ErrorClass, readonly (string | symbol)[]>();
+
 /** The fields that are sent even if the error's class defines them with a getter. */
 const INHERITED_KEYS = ['message', 'code', 'cause', 'status', 'statusCode'] as const;
 
@@ -63,7 +66,7 @@ export function takeErrorApart(error: Error, rules: ValueRules): ErrorParts {
   const inherited = base === 'DOMException' ? 'Error' : inheritedName(error, prototype);
   const keys = Reflect.ownKeys(error);
   // A DOMException takes its message in the constructor and derives its code from its name.
-  if (base !== 'DOMException') keys.push(...inheritedKeys(error, prototype, base));
+  if (base !== 'DOMException' && !baseNames.has(prototype)) keys.push(...inheritedKeys(error, prototype, base));
   const properties = sendableFields(error, keys, rules);
   return {
     registered: registeredAs(prototype),
@@ -96,7 +99,8 @@ const isConstant = (value: unknown): boolean =>
 function registeredAs(prototype: object): RegisteredAs | undefined {
   const relayed = unregistered.get(prototype);
   if (relayed !== undefined) return relayed;
-  for (let at: object | null = prototype; at !== null; at = localPrototypeOf(at)) {
+  // `Error` itself cannot be registered.
+  for (let at: object | null = prototype; at !== null && at !== Error.prototype; at = localPrototypeOf(at)) {
     const found = classOf(at);
     if (found !== undefined && found.codec === undefined) return { name: found.name, isExact: at === prototype };
   }
@@ -118,7 +122,7 @@ function inheritedName(error: Error, prototype: object): string {
 }
 
 /**
- * Creates an error with no properties. Add them afterwards with `addErrorProperty`, since they may refer to the error.
+ * Creates an error without its properties. Add them afterwards with `addErrorProperties`, since they may refer to it.
  */
 export function newError(parts: Omit<ErrorParts, 'properties'>): Error {
   const limit = Error.stackTraceLimit;
@@ -128,20 +132,32 @@ export function newError(parts: Omit<ErrorParts, 'properties'>): Error {
     if (parts.base === 'DOMException' && DOMExceptionClass !== undefined) {
       return new DOMExceptionClass(parts.message, parts.name ?? 'Error');
     }
-    const error = Reflect.construct(
-      errorBase(parts.base),
-      parts.base === 'AggregateError' ? [[]] : [],
-      errorClass(parts),
-    ) as Error;
-    for (const key of Reflect.ownKeys(error)) Reflect.deleteProperty(error, key);
+    const base = errorBase(parts.base);
+    const error = Reflect.construct(base, parts.base === 'AggregateError' ? [[]] : [], errorClass(parts)) as Error;
+    let keys = initialKeys.get(base);
+    if (keys === undefined) initialKeys.set(base, (keys = Reflect.ownKeys(error).filter((key) => key !== 'stack')));
+    for (const key of keys) Reflect.deleteProperty(error, key);
     return error;
   } finally {
     Reflect.set(Error, 'stackTraceLimit', limit);
   }
 }
 
-export function addErrorProperty(error: Error, key: string, enumerable: boolean, value: unknown): void {
-  Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+/** Gives the result of `newError` exactly `count` properties, in order. */
+export function addErrorProperties(error: Error, count: number, fieldAt: (index: number) => ErrorField): void {
+  if (count === 0) Reflect.deleteProperty(error, 'stack');
+  for (let index = 0; index < count; index++) {
+    const { key, enumerable, value } = fieldAt(index);
+    if (index === 0 && Object.hasOwn(error, 'stack')) {
+      // Most errors begin with their stack, and assigning it is several times faster than replacing the property.
+      if (key === 'stack' && !enumerable && typeof value === 'string') {
+        error.stack = value;
+        continue;
+      }
+      Reflect.deleteProperty(error, 'stack');
+    }
+    Object.defineProperty(error, key, { value, enumerable, writable: true, configurable: true });
+  }
 }
 
 function errorBase(base: string): ErrorClass {

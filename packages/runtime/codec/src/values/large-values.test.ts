@@ -68,10 +68,10 @@ describe.each([...IN_PROCESS, ...PORTABLE])('in %s', (_, send) => {
 
 test('a large binary is attached once, beside a moved one, and counts towards the size limit', () => {
   const encoder = new Encoder({ inspector, maxBytes: 100_000 });
-  const frame = encoder.encodeToPost([Buffer.alloc(40_000), move(new ArrayBuffer(8)), 'x'.repeat(20_000)]);
+  const frame = encoder.encodeToPost([Buffer.alloc(40_000), move(new ArrayBuffer(8)), 'x'.repeat(20_000)], 'lent');
   expect(frame.length).toBeLessThan(21_000);
   expect(encoder.transfers.map(({ byteLength }) => byteLength)).toEqual([40_000, 8]);
-  expect(() => encoder.encodeToPost([{ a: Buffer.alloc(60_000) }, { a: Buffer.alloc(60_000) }])).toThrow(
+  expect(() => encoder.encodeToPost([{ a: Buffer.alloc(60_000) }, { a: Buffer.alloc(60_000) }], 'lent')).toThrow(
     /more than 100000 bytes/,
   );
   expect([encoder.mark, encoder.transfers]).toEqual([0, []]);

@@ -97,6 +97,16 @@ const isData = (descriptor: PropertyDescriptor): boolean => Object.hasOwn(descri
  */
 const ARRAYS: readonly (readonly unknown[])[] = [[null], [0], [0.5]];
 
+/** The elements kinds that hold only numbers and holes, each with the bytes that such a number needs. */
+const NUMBER_ARRAYS: readonly (readonly [model: readonly number[], width: 4 | 8])[] = [
+  [[0], 4],
+  [[0.5], 8],
+  [new Array<number>(1).fill(0), 4],
+  [new Array<number>(1).fill(0.5), 8],
+];
+/** Without a model, checking an array of numbers reads its elements. This many of them count as one listing. */
+const NUMBERS_PER_LISTING = 16;
+
 /** The models for plain arrays. */
 export class ArrayModels {
   declare private readonly inspector: ValueInspector;
@@ -112,15 +122,29 @@ export class ArrayModels {
    * properties.
    */
   isBare(value: readonly unknown[]): boolean {
-    const { classes } = this;
-    if (classes === undefined) {
-      if (this.listings < LISTINGS_PER_MODEL && ++this.listings === LISTINGS_PER_MODEL)
-        this.classes = this.inspector.hiddenClasses?.();
-      return false;
-    }
+    const classes = this.classes ?? this.count(1);
+    if (classes === undefined) return false;
     for (let index = 0; index < ARRAYS.length; index++)
       if (classes.areSame(value, ARRAYS[index] as object)) return true;
     return false;
+  }
+
+  /**
+   * Returns 4 if the array is known to be dense, without added properties and to hold only 32-bit integers, and 8 if it
+   * holds any numbers. Zero is inconclusive.
+   */
+  numberWidth(value: readonly unknown[]): 0 | 4 | 8 {
+    const classes = this.classes ?? this.count(Math.ceil(value.length / NUMBERS_PER_LISTING));
+    const width = classes && NUMBER_ARRAYS.find(([model]) => classes.areSame(value, model))?.[1];
+    // An element of the prototype would hide a hole.
+    return width === undefined || Array.prototype.length > 0 || value.includes(undefined) ? 0 : width;
+  }
+
+  private count(listings: number): HiddenClasses | undefined {
+    if (this.listings >= LISTINGS_PER_MODEL) return undefined;
+    this.listings += listings;
+    if (this.listings >= LISTINGS_PER_MODEL) this.classes = this.inspector.hiddenClasses?.();
+    return this.classes;
   }
 }
 

@@ -3,7 +3,7 @@ import { SeenObjects } from './seen-objects.ts';
 
 test('objects are numbered in order of appearance, however many there are', () => {
   const seen = new SeenObjects();
-  for (const size of [0, 1, 2, 3, 23, 24, 25, 26, 27, 100]) {
+  for (const size of [0, 1, 2, 3, 10, 95, 96, 97, 98, 99, 150]) {
     const objects = Array.from({ length: size }, () => ({}));
     for (const [number, object] of objects.entries()) {
       expect(seen.meet(object)).toBe(-1);
@@ -18,7 +18,7 @@ test('objects are numbered in order of appearance, however many there are', () =
 });
 
 test('objects visited since a mark can be forgotten and renumbered', () => {
-  for (const before of [0, 1, 5, 24, 25, 26, 100]) {
+  for (const before of [0, 1, 5, 20, 60, 96, 97, 98, 150]) {
     const seen = new SeenObjects();
     seen.mark();
     const objects = Array.from({ length: before + 50 }, () => ({}));

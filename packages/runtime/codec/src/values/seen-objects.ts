@@ -8,7 +8,9 @@
 
 import { ObjectNumbers } from './object-numbers.ts';
 
-const LINEAR_MAX = 24;
+const LINEAR_MAX = 96;
+/** Up to this length, a loop is faster than `indexOf`, which compares several elements at a time. */
+const LOOP_MAX = 8;
 const NONE: (object | undefined)[] = [];
 
 export class SeenObjects {
@@ -42,7 +44,10 @@ export class SeenObjects {
     }
     if (count > LINEAR_MAX) return this.meetMany(value);
     const { few } = this;
-    for (let index = 0; index < count - 1; index++) if (few[index] === value) return index + 1;
+    if (count > LOOP_MAX) {
+      const index = few.indexOf(value);
+      if (index !== -1 && index < count - 1) return index + 1;
+    } else for (let index = 0; index < count - 1; index++) if (few[index] === value) return index + 1;
     few[count - 1] = value;
     this.count = count + 1;
     return -1;

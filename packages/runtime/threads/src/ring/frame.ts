@@ -116,8 +116,11 @@ export interface FrameEncoder {
   ): number | undefined;
   /** Encodes into a new buffer, as part of the same stream of announcements. */
   encode(value: unknown): Uint8Array;
-  /** Like `encode`, for a payload that is posted only once. It may add copies of large binaries to `transfers`. */
-  encodeToPost?(value: unknown): Uint8Array;
+  /**
+   * Like `encode`, for a payload that is posted only once. It may add copies of large binaries to `transfers`, and may
+   * return a view of the start of `target`.
+   */
+  encodeToPost?(value: unknown, target: Uint8Array): Uint8Array;
   /** The number of announcements so far. Shape numbers are reused only after `rewind`. */
   readonly mark?: number;
   /** Forgets the announcements made since `mark`, because their frames were not sent. */

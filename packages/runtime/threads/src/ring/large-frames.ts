@@ -1,6 +1,6 @@
 /**
- * Tracks the frames that a writer sends out of band. Their content is encoded into separate buffers and posted, and it
- * counts toward a byte limit until the reader frees the placeholder.
+ * Tracks the frames that a writer sends out of band. Their content is encoded into a `SharedArea` or into separate buffers,
+ * and posted. It counts toward a byte limit until the reader frees the placeholder.
  *
  * A redelivering ring also keeps the content until the frame is released, so that it can be posted again to the
  * reader's next incarnation. It is kept in shared memory to avoid another copy. Content that transfers buffers cannot
@@ -9,6 +9,7 @@
 import { TroupeError } from '@troupe/protocol';
 import type { FrameEncoder } from './frame.ts';
 import { detachesAny, movedBytes, type OutOfBandSender } from './out-of-band.ts';
+import { SharedArea } from './shared-area.ts';
 
 /** The encoded content of one frame. An `undefined` part stands for the value `undefined`. */
 export interface LargeFrame {
@@ -35,6 +36,7 @@ export class LargeFrames {
    */
   readonly #spilledParts: (() => ReadonlySet<number> | undefined) | undefined;
   readonly #bytesMax: number;
+  readonly #area: SharedArea;
   readonly #retained: Retained[] = [];
   /**
    * Parts kept for frames in the spill area after the head has passed them. They do not count toward the limit, because
@@ -52,10 +54,12 @@ export class LargeFrames {
     sender: OutOfBandSender | undefined,
     spilledParts: (() => ReadonlySet<number> | undefined) | undefined,
     bytesMax: number,
+    areaBytes: number,
   ) {
     this.#sender = sender;
     this.#spilledParts = spilledParts;
     this.#bytesMax = bytesMax;
+    this.#area = new SharedArea(areaBytes);
   }
 
   /** The bytes that the reader has not freed. */
@@ -109,6 +113,7 @@ export class LargeFrames {
 
   /** Forgets the parts before `head`, except those that the spill area still refers to. */
   free(head: number): void {
+    this.#area.free(head);
     let count = 0;
     for (const item of this.#retained) {
       if (((head - item.position) | 0) < 0) break;
@@ -135,7 +140,8 @@ export class LargeFrames {
 
   #encodePayload(encoder: FrameEncoder, payload: unknown): Uint8Array {
     const isKept = this.#spilledParts !== undefined;
-    return isKept || encoder.encodeToPost === undefined ? encoder.encode(payload) : encoder.encodeToPost(payload);
+    if (isKept || encoder.encodeToPost === undefined) return encoder.encode(payload);
+    return encoder.encodeToPost(payload, this.#area.vacant());
   }
 
   #postPart(sender: OutOfBandSender, bytes: Uint8Array, transfers: readonly ArrayBuffer[], position: number): void {
@@ -153,6 +159,7 @@ export class LargeFrames {
       );
     }
     this.#lastId = id;
+    this.#area.hold(bytes, position);
     this.#byteLength += byteLength;
     this.#retained.push({
       position,

@@ -129,6 +129,11 @@ export function shareBytes(size: number): number {
   return Math.min(size / SHARES, FRAME_BYTES_MAX) | 0;
 }
 
+/** Returns the size of the `SharedArea` for a ring's larger frames. */
+export function sharedAreaBytes(size: number): number {
+  return 16 * Math.min(size, RING_BYTES_DEFAULT);
+}
+
 /** Returns the free bytes at which a waiting writer is woken. This is enough that its next write cannot fail. */
 export function roomBytes(size: number): number {
   return (2 * size) / SHARES;
