@@ -37,6 +37,8 @@ export class FrameParser {
   declare private readonly decoder: frames.FrameDecoder;
   declare private readonly outOfBand: OutOfBandReceiver | undefined;
   declare private readonly typeMax: number;
+  /** The bytes of the buffers that have been transferred to this thread and not yet counted. */
+  private postedBytes = 0;
   private left: Left | undefined = undefined;
   private refused: Refused | undefined = undefined;
 
@@ -100,7 +102,7 @@ export class FrameParser {
           : ['payload', type, kind, target, sender, correlation, thrown];
       return REFUSED;
     }
-    if (this.bytes >= COUNTED_BYTES_MIN) countReceived(this.bytes);
+    if (this.bytes >= COUNTED_BYTES_MIN) this.countExternal();
     const verdict = sink.frame(type, kind, target, sender, correlation, deadline, payload, extra, handle);
     if (verdict === frames.LEAVE) this.left = [type, kind, target, sender, correlation, deadline, payload, extra];
     return verdict;
@@ -150,6 +152,7 @@ export class FrameParser {
     if (hasPayload) {
       if (payloadPart?.bytes.byteLength !== payloadBytes) throw BAD_PART;
       this.bytes += payloadBytes + movedBytes(payloadPart.transfers);
+      this.postedBytes += movedBytes([payloadPart.bytes.buffer as ArrayBuffer, ...payloadPart.transfers]);
       try {
         payload = this.decoder.decode(payloadPart.bytes, 0, payloadBytes, payloadPart.transfers);
       } catch (thrown) {
@@ -164,6 +167,11 @@ export class FrameParser {
       extra = this.decoder.decode(extraPart.bytes, 0, extraBytes);
     }
     return { payload, extra };
+  }
+
+  private countExternal(): void {
+    countReceived(this.postedBytes + (this.decoder.externalBytes ?? 0));
+    this.postedBytes = this.decoder.externalBytes = 0;
   }
 
   private decodePayload(bytes: Uint8Array, start: number, payloadEnd: number, end: number): unknown {

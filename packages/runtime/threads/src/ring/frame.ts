@@ -147,4 +147,6 @@ export interface FrameEncoder {
 export interface FrameDecoder {
   /** Throws on malformed input. The result never shares memory with `source`. */
   decode(source: Uint8Array, start: number, end: number, transfers?: readonly ArrayBuffer[]): unknown;
+  /** Counts the bytes of decoded values that lie outside the heap. The reader resets it. */
+  externalBytes?: number;
 }
