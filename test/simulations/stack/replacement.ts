@@ -2,6 +2,7 @@
  * An operator replaces the disk of every member in turn, as the manual describes, and waits only until health is ok. Then
  * all processes lose power. This happens twice. The service must keep the promises of `stack`, as if it had kept its disks.
  */
+import { isTroupeError } from '@troupe/protocol';
 import { NO_BROKER_FAULTS, type SimulatedProcess } from '@troupe/sim';
 import { untilHealthy } from '../health-reports.ts';
 import { withLogCheck } from '../log-watch.ts';
@@ -31,8 +32,8 @@ class ReplacementRun extends Run {
   override readonly crashesOnReply = false;
   override hasAllDisks = false;
   readonly workload: Workload;
-  /** Whether the store of the replaced member still needs its `bootstrap`. */
-  needsBootstrap = false;
+  /** How far the `bootstrap` of the replaced member's store has come. */
+  bootstrap: 'needed' | 'begun' | 'done' = 'done';
   /** Whether the operator calls `replaceMember`, instead of starting the member with `storage.join`. */
   isInvited = false;
 
@@ -64,9 +65,15 @@ class ReplacementRun extends Run {
 async function bootstrapAndStart(process: SimulatedProcess<Run>): Promise<Application> {
   const run = process.observed as ReplacementRun;
   const { workload, replaced } = run;
-  if (run.needsBootstrap && run.replacesIn(process.name)) {
-    await workload.bootstrap?.(run.placementOf(workload, process.name).storage.directory, replaced as string);
-    run.needsBootstrap = false;
+  if (run.bootstrap !== 'done' && run.replacesIn(process.name)) {
+    const isRepeated = run.bootstrap === 'begun';
+    run.bootstrap = 'begun';
+    const { directory } = run.placementOf(workload, process.name).storage;
+    await workload.bootstrap?.(directory, replaced as string).catch((error: unknown) => {
+      // The interrupted call had finished its work. The error then says to start the member.
+      if (!isRepeated || !isTroupeError(error, 'TROUPE_PBFT_STORE_EXISTS')) throw error;
+    });
+    run.bootstrap = 'done';
   }
   return await main(process);
 }
@@ -144,7 +151,7 @@ async function replace(world: World, run: ReplacementRun, member: string): Promi
       await disk.syncDirectory(`${directory}/${folder}`);
     }
   }
-  run.needsBootstrap = true;
+  run.bootstrap = 'needed';
   disk.slow(world.pick('disk delay', DISK_TICKS));
   // A resource is a second group, which the call would not replace.
   const hasCall = workload.canJoin === true && 'changeMembers' in workload.operations && workload.hasResource !== true;
