@@ -6,6 +6,7 @@
  * its state before the first read after a write, and again before the next write. Reads that it has no time to check count
  * as changes.
  */
+import { threshold } from '@troupe/protocol/internal';
 import type { Scheduler } from '@troupe/service-kit';
 import { atOnce } from '@troupe/state-machine';
 import { hooksOf, isPaged } from '@troupe/state-machine/internal';
@@ -46,7 +47,7 @@ export function* stateHashOf(wrapper: AnyMachine, whole: unknown): Work<StateHas
 }
 
 /** A state with a larger snapshot is not hashed. */
-const SNAPSHOT_BYTES_MAX = 1 << 20;
+const SNAPSHOT_BYTES_MAX = threshold('replication.state-hasher.snapshotBytesMax', 1 << 20, [1, 128]);
 /** A hash is abandoned after this time, unless it has taken only a few steps and the thread was merely interrupted. */
 const LIMIT = { milliseconds: 20, steps: 8 } as const;
 /** The least charge for a step, because a simulated clock stands still. @units milliseconds */
@@ -117,7 +118,7 @@ export class StateHasher {
   }
 
   onSnapshot(bytes: number): void {
-    this.#isLarge = bytes > SNAPSHOT_BYTES_MAX;
+    this.#isLarge = bytes > SNAPSHOT_BYTES_MAX.value;
   }
 
   onRestored(bytes: number): void {
