@@ -10,14 +10,17 @@ import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
 import type { ServiceSimulation } from '../../test/simulations/stack/focus.ts';
 import type { ServiceBug } from '../../test/simulations/stack/method.bug.ts';
-import { MISTAKE_CONDITIONS } from '../../test/simulations/stack/mistakes.ts';
 import { bugs as replacementBugs } from '../../test/simulations/stack/replacement.bug.ts';
-import * as replacement from '../../test/simulations/stack/replacement.ts';
 import { bugs as stackBugs } from '../../test/simulations/stack/stack.bug.ts';
-import * as stack from '../../test/simulations/stack/stack.ts';
 import { bugs as standaloneBugs } from '../../test/simulations/stack/standalone.bug.ts';
-import * as standalone from '../../test/simulations/stack/standalone.ts';
 import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
+
+// Some bugs mutate the services as they load.
+for (const bug of [...stackBugs, ...standaloneBugs, ...replacementBugs]) bug.prepare?.();
+const { MISTAKE_CONDITIONS } = await import('../../test/simulations/stack/mistakes.ts');
+const replacement = await import('../../test/simulations/stack/replacement.ts');
+const stack = await import('../../test/simulations/stack/stack.ts');
+const standalone = await import('../../test/simulations/stack/standalone.ts');
 
 const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;
 

@@ -22,6 +22,8 @@ interface MethodBug {
 }
 
 export interface ServiceBug extends Pick<MethodBug, 'id' | 'what' | 'service'> {
+  /** Must be called before the services are imported. */
+  prepare?(): void;
   inject(simulation: ServiceSimulation): ServiceSimulation;
 }
 

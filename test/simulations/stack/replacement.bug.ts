@@ -1,4 +1,5 @@
 /** Injected bugs, which `replacement` must find. Each makes health report ok before a member has been repaired. */
+import { mutationBug } from '../../mutations.ts';
 import { methodBug, type ServiceBug } from './method.bug.ts';
 
 export const bugs: readonly ServiceBug[] = [
@@ -13,6 +14,15 @@ export const bugs: readonly ServiceBug[] = [
       return statuses;
     },
   }),
+  {
+    ...mutationBug('pbft-health-2', 'a replica looks for a gap only in the last batch that it has executed', {
+      'pbft/src/core/status.ts': [
+        '«sequence > stable.sequence»; sequence--',
+        'sequence > Math.max(stable.sequence, lastExecuted - 1)',
+      ],
+    }),
+    service: 'pbft',
+  },
   methodBug({
     id: 'dht-health-1',
     what: 'a store is healthy although the voter of a refilled member has not rejoined',

@@ -24,6 +24,8 @@ const INVITATION_TICKS = 6_000;
 const INVITATION_POLL_TICKS = 100;
 /** Idle time costs as much as a replacement, so the operator rarely waits until the old process has been evicted. */
 const INVITED_START_TICKS = [20, 20, 20, 20, 300, 300, 1_000, 6_000];
+/** A member catches up in about this time. */
+const CATCH_UP_TICKS = 600;
 const DISK_TICKS = [0, 5, 20];
 /** A disk that stayed slower than the load would rightly keep its member from catching up. */
 const SLOW_DISK_TICKS = 20_000;
@@ -116,11 +118,13 @@ async function replaceAll(world: World): Promise<void> {
     await clients.operate(world.now + 50 + world.choose('time of the first replacement', 500));
     let isReplacing = true;
     const load = clients.operateWhile(() => isUnderLoad && isReplacing, PAUSE_MAX);
+    const writes =
+      !isUnderLoad && run.workload.bootstrap !== undefined && world.choose('one write after each start', 3) > 0;
     await untilHealthy(world, world.processes);
     for (let left = run.workload.processes; left.length > 0; ) {
       const member = world.pick('replaced member', left);
       left = left.filter((other) => other !== member);
-      await replace(world, run, member);
+      await replace(world, run, member, writes ? clients : undefined);
     }
     isReplacing = false;
 
@@ -134,7 +138,8 @@ async function replaceAll(world: World): Promise<void> {
   run.reached.add(run.threads === undefined ? 'across processes' : 'on threads');
 }
 
-async function replace(world: World, run: ReplacementRun, member: string): Promise<void> {
+/** @param writer writes once before the operator asks for health */
+async function replace(world: World, run: ReplacementRun, member: string, writer: Clients | undefined): Promise<void> {
   const { workload } = run;
   const process = run.processOf(member);
   const disk = world.disk(process);
@@ -164,6 +169,12 @@ async function replace(world: World, run: ReplacementRun, member: string): Promi
     world.kill(process, { powerLoss: true });
   }
   await world.start(process);
+  if (writer !== undefined && workload.probe !== undefined) {
+    // A new write can make an empty store look complete. Under load, a checkpoint would soon repair it.
+    await world.sleep(CATCH_UP_TICKS);
+    await writer.operator.until(...workload.probe);
+    await world.sleep(CATCH_UP_TICKS >> 2);
+  }
   // Mostly, the operator believes whichever process is the first to report no problem.
   const asksAll = world.choose('ask all processes', 4) > 0;
   const healthy = untilHealthy(
