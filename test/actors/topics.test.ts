@@ -50,18 +50,56 @@ onEveryHost('topics', {}, (stage) => {
       await stage.system.stop(to);
     });
 
-    it('pauses its publisher for a full local mailbox, and becomes a dead letter for a full remote one', async () => {
+    it.each(['an actor', 'the application'])('from %s survives a flood that fills a mailbox', async (publisher) => {
+      const count = 60_000;
       const from = await stage.system.spawn(Member, 'a', { node: stage.here });
-      const to = await stage.system.spawn(Member, 'b', { node: stage.there, mailbox: { capacity: 2 } });
+      const to = await stage.system.spawn(Member, 'b', { node: stage.there, mailbox: { capacity: 64 } });
       await to.ask.subscribe();
-      await to.ask.report(stage.journal);
-      const [missed, blocked] = [stage.count('deadOverflow'), stage.count('blocked')];
-      to.tell.slowly(60_000);
-      await stage.lines(1);
-      await from.ask.publishMany(5);
-      await stage.until(() => stage.count('deadOverflow') - missed === (stage.isThreaded ? 3 : 0));
-      expect(stage.count('blocked') - blocked).toBe(stage.isThreaded ? 0 : 1);
-      await stage.system.stop(to);
+      const heard: string[] = [];
+      using _ = stage.system.subscribe(NEWS, ({ title }) => heard.push(title));
+      const before = [stage.count('deadLetters'), stage.count('repliesDropped')];
+      to.tell.slowly(100);
+      if (publisher === 'an actor') from.tell.publishMany(count);
+      else
+        for (let n = 0; n < count; n++) {
+          // As with tells, only a mailbox on the publisher's own thread has no buffer in front of it.
+          if (!stage.isThreaded) await stage.system.room(NEWS);
+          stage.system.publish(NEWS, { title: `${n}` });
+        }
+      const handled = async () => to.room().then(() => to.ask.handled());
+      await stage.until(async () => heard.length === count && (await handled()).length === count);
+      for (const titles of [heard, await handled()]) expect(titles.findIndex((title, n) => title !== `${n}`)).toBe(-1);
+      expect([stage.count('deadLetters'), stage.count('repliesDropped')]).toEqual(before);
+      for (const member of [from, to]) await stage.system.stop(member);
+    });
+
+    it('is rejected as a whole outside an actor, if a mailbox on the same node is full', async () => {
+      const other = await subscriber('a', stage.there);
+      const full = await stage.system.spawn(Member, 'b', { node: 'main', mailbox: { capacity: 2 } });
+      await full.ask.subscribe();
+      for (const title of ['first', 'second']) stage.system.publish(NEWS, { title });
+      expect(() => stage.system.publish(NEWS, { title: 'rejected' })).toThrow(
+        expect.objectContaining({
+          code: 'TROUPE_MAILBOX_FULL',
+          data: { topic: 'news', payload: { title: 'rejected' } },
+        }),
+      );
+      await stage.system.room(NEWS);
+      stage.system.publish(NEWS, { title: 'last' });
+      for (const member of [other, full]) {
+        await member.room();
+        expect(await member.ask.handled()).toEqual(['first', 'second', 'last']);
+        await stage.system.stop(member);
+      }
+    });
+
+    it('is not buffered for nodes that have no subscriber', () => {
+      const topic = defineTopic<string>('on the main node only');
+      const payload = 'x'.repeat(2 ** 20);
+      let heard = 0;
+      using _ = stage.system.subscribe(topic, () => heard++);
+      for (let n = 0; n < 200; n++) stage.system.publish(topic, payload);
+      expect(heard).toBe(200);
     });
 
     it('does not reach actors that have unsubscribed or stopped, and produces no dead letters for them', async () => {

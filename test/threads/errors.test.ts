@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { defineActor, defineTopic, move, type System } from 'troupe';
+import { defineActor, move, type System } from 'troupe';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Member, NEWS } from '../actors/fixtures/member.ts';
 import { Failing } from './fixtures/modules/failing.ts';
 import { Mapped } from './fixtures/modules/mapped.js';
 import { Plain } from './fixtures/modules/plain.js';
@@ -188,10 +189,10 @@ describe('across threads', () => {
 
   it('an oversized spawn is rejected even if it had to wait in the backlog', async () => {
     const victim = await system.spawn(Victim, undefined, { node: 'n1' });
+    await (await system.spawn(Member, 'reader', { node: 'n1' })).ask.subscribe();
     victim.tell.wait(200);
     // Fill the lane synchronously, so that nothing drains before the spawn is queued.
-    const filler = defineTopic<string>('filler');
-    for (let i = 0; i < 5_000; i++) system.publish(filler, 'x'.repeat(4_000));
+    for (let i = 0; i < 5_000; i++) system.publish(NEWS, { title: 'x'.repeat(4_000) });
     const text = 'x'.repeat(300 * 1024 * 1024);
     expect(await settled(system.spawn(Victim, text as never, { node: 'n1' }))).toBe('TROUPE_VALUE_REFUSED');
   });

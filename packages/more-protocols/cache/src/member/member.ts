@@ -63,8 +63,8 @@ export class Member {
     this.directory = new Directory(host, settings, () => (isClustered || this.view) && this.#checkIfUnstable());
     const size = (): number => this.#partitions.values().reduce((sum, { bytes }) => sum + bytes, 0);
     this.memory = new MemoryPressure(host, this.directory, size);
-    this.#send = near && isClustered ? relaySender(host, name) : (keys) => ctx.publish(invalidationTopic(name), keys);
-    this.#clearNearCaches = near && !isClustered ? () => ctx.publish(invalidationTopic(name), null) : () => {};
+    this.#send = near && isClustered ? relaySender(host, name) : (keys) => host.publish(invalidationTopic(name), keys);
+    this.#clearNearCaches = near && !isClustered ? () => host.publish(invalidationTopic(name), null) : () => {};
   }
 
   /** Counts the voters whose thread is not down. */

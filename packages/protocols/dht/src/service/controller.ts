@@ -225,7 +225,7 @@ export class Controller {
 
   async close(): Promise<void> {
     this.#stopWorking();
-    this.system.publish(ringTopic(this.settings.name), null);
+    this.host.publish(ringTopic(this.settings.name), null);
     await this.#directory[Symbol.asyncDispose]();
     await Promise.all([
       this.members.close(),
@@ -291,7 +291,7 @@ export class Controller {
       this.#loggedLosses.clear();
     }
     if (this.isServing) this.#describe().catch(() => {});
-    this.system.publish(ringTopic(this.settings.name), ring);
+    this.host.publish(ringTopic(this.settings.name), ring);
     for (const id of this.members.ids) this.members.tell(id, { kind: 'ring', ring });
     const active = new Set(activeIds(ring));
     for (const id of activeIds(former)) {

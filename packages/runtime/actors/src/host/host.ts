@@ -140,6 +140,8 @@ export interface Host {
   memory?: MemoryGauge;
   /** @internal Memory of `NAME_SLOTS_BYTES` that all nodes share. With it, they cache lookups of names. */
   nameSlots?: Int32Array;
+  /** @internal Memory of `TOPIC_SLOTS_BYTES` that all nodes share. With it, publishers skip nodes without subscribers. */
+  topicSlots?: Int32Array;
   /** Creates an alarm that calls `ring` when it is due. */
   alarm(ring: () => void): Alarm;
   /** Called just before each message's handler. */

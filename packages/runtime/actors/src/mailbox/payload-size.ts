@@ -17,6 +17,8 @@ export const AS_SENT: Measure = { visitedMax: Number.POSITIVE_INFINITY, bytesPer
 
 /** Returns the estimated size in bytes, stopping early once it reaches `enough`. Never throws. */
 export function payloadSize(payload: unknown, enough: number, { visitedMax, bytesPerCharacter } = QUICK): number {
+  if (typeof payload !== 'object')
+    return SMALL + (typeof payload === 'string' ? bytesPerCharacter * payload.length : 0);
   const left: unknown[] = [payload];
   const seen = new Set<unknown>();
   let size = 0;

@@ -19,11 +19,6 @@ const ANSWERS_WAITING_MAX = 1 << 20;
 /** The most other control frames ("signals"). The watchdog terminates a hung node long before this is reached. */
 const SIGNALS_WAITING_MAX = 65_536;
 /**
- * Published payloads are not queued beyond this many signals, so that a flood leaves space for streams and other
- * signals.
- */
-const NOTIFICATIONS_WAITING_MAX = SIGNALS_WAITING_MAX / 2;
-/**
  * Stream items are not queued beyond this many signals, so that a flood leaves space for control requests and their
  * replies.
  */
@@ -33,6 +28,9 @@ const ITEMS_WAITING_MAX = (SIGNALS_WAITING_MAX / 4) * 3;
 export const OUTSIDE_BYTES_MAX = 1 << 26;
 /** The memory of a waiting message apart from its payload, in bytes. */
 const FRAME_BYTES = 256;
+
+/** Returns the size of a message, as it counts toward `OUTSIDE_BYTES_MAX`. */
+export const sentBytes = (payload: unknown): number => FRAME_BYTES + payloadSize(payload, OUTSIDE_BYTES_MAX, AS_SENT);
 
 /** The most actors that one node can pause. Messages to further ones block the lane. */
 const PAUSED_MAX = 262_144;
@@ -94,8 +92,8 @@ export class Backlog {
   private frames: SizedFrame[] = [];
   /** The total size of `frames`. Frames that are set aside do not count, or a slow actor would affect its neighbours. */
   private bytes = 0;
-  /** The number of queued frames that are signals. */
-  private signals = 0;
+  /** The numbers of queued frames that have a limit. */
+  private queued = { replies: 0, signals: 0 };
   /** By the id of a paused actor. Undefined if there is none. */
   private paused: Map<number, SetAside> | undefined = undefined;
   private waiters: { readonly target: number; readonly resume: () => void }[] = [];
@@ -144,16 +142,16 @@ export class Backlog {
     payload: unknown,
     extra: unknown,
   ): void {
-    const { kernel, isData, frames } = this;
-    const isSignal = isSignalFrame(type, kind);
-    const most = isSignal ? mostOf(kind) : ANSWERS_WAITING_MAX;
-    if (!isData && (isSignal ? this.signals : frames.length - this.signals) >= most)
-      throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${isSignal ? 'signals' : 'replies'}`);
+    const { kernel, isData, queued } = this;
+    const sort = sortOf(type, kind);
+    const most = sort === 'replies' ? ANSWERS_WAITING_MAX : kind === ITEM ? ITEMS_WAITING_MAX : SIGNALS_WAITING_MAX;
+    if (sort !== 'messages' && queued[sort] >= most)
+      throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${sort}`);
     const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
-    const bytes = isData && sender === NO_ACTOR ? FRAME_BYTES + payloadSize(copy, OUTSIDE_BYTES_MAX, AS_SENT) : 0;
+    const bytes = isData && sender === NO_ACTOR ? sentBytes(copy) : 0;
     const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra, bytes };
     if (!this.setAside(frame)) this.enqueue(frame);
-    if (isSignal) this.signals++;
+    this.countSort(frame, 1);
     this.count(1);
   }
 
@@ -213,10 +211,10 @@ export class Backlog {
         if (other === undefined) this.undelivered(frame, refused);
         else {
           frames.splice(done + 1, 0, other);
-          if (isSignalFrame(other.type, other.kind)) this.signals++;
+          this.countSort(other, 1);
         }
       }
-      if (isSignalFrame(frame.type, frame.kind)) this.signals--;
+      this.countSort(frame, -1);
       this.bytes -= frame.bytes;
       done++;
     }
@@ -232,7 +230,7 @@ export class Backlog {
     const frames = this.frames.concat([...(this.paused?.values() ?? [])].flatMap((aside) => aside.frames));
     this.frames = [];
     this.paused = undefined;
-    this.signals = 0;
+    this.queued = { replies: 0, signals: 0 };
     this.bytes = 0;
     this.count(-frames.length);
     for (const frame of frames) this.undelivered(frame);
@@ -310,14 +308,19 @@ export class Backlog {
     }
   }
 
+  private countSort({ type, kind }: FrameHead, frames: number): void {
+    const sort = sortOf(type, kind);
+    if (sort !== 'messages') this.queued[sort] += frames;
+  }
+
   private count(frames: number): void {
     this.isEmpty = this.frames.length === 0;
     if (this.isData) (this.kernel.stats[Stat.Waiting] as number) += frames;
   }
 }
 
-const isSignalFrame = (type: FrameType, kind: number): boolean => type === FrameType.Control && kind !== TIE;
-
-/** Returns the queue limit for a kind of control frame. */
-const mostOf = (kind: number): number =>
-  kind === NEWS ? NOTIFICATIONS_WAITING_MAX : kind === ITEM ? ITEMS_WAITING_MAX : SIGNALS_WAITING_MAX;
+/** Tells, asks and published payloads are messages. They have no limit here, because their senders are slowed down. */
+function sortOf(type: FrameType, kind: number): 'messages' | 'replies' | 'signals' {
+  if (type !== FrameType.Control) return type <= FrameType.Ask ? 'messages' : 'replies';
+  return kind === NEWS ? 'messages' : kind === TIE ? 'replies' : 'signals';
+}

@@ -18,7 +18,7 @@ export const laneOf = (type: number): Lane => (type <= FrameType.Ask ? DATA : RE
 /** The most message kinds per definition. Kind indexes must stay below the `ASK` and `HELD` flag bits. */
 export const KINDS_MAX = 4_096;
 
-/** The kind of a control frame that carries a published payload, which no actor waits for. */
+/** The kind of a control frame that carries a published payload. Transports never reject it for lack of space. */
 export const NEWS = 1;
 /** The kind of a control frame that carries a stream item or a system event. */
 export const ITEM = 2;

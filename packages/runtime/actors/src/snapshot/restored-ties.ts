@@ -47,6 +47,8 @@ export class RestoredTies {
       others.push({ rank: details.monitors?.[at] ?? UNRANKED, start: () => kernel.monitors.monitor(cell, target) });
     for (const [at, { topic, kind: name }] of topics.entries()) {
       const kind = kindOf(cell.ref, name, 'a subscription');
+      // Another node may resume and publish before this one has subscribed.
+      kernel.use(Topics).expect(topic);
       const start = (): void => kernel.use(Topics).subscribe({ name: topic }, cell, kind);
       others.push({ rank: details.topics?.[at] ?? UNRANKED, start });
     }

@@ -16,7 +16,7 @@ function life(): NodeLife {
     stats: new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT),
     doorbells: createDoorbellMemory(2),
     cores: 2,
-    shared: { logLevel: new Int32Array(1), nameSlots: new Int32Array(1) },
+    shared: { logLevel: new Int32Array(1), nameSlots: new Int32Array(1), topicSlots: new Int32Array(1) },
     ringBytes: RING_BYTES_DEFAULT,
     redelivery: ['none', 'none'],
     blamesWaiting: false,

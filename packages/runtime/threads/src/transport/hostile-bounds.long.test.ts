@@ -150,19 +150,21 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     expect(told(other).at(-1)).toMatchObject({ request: 1 });
   });
 
-  it('limits published messages to half of the queue, which leaves space for replies', async () => {
+  it('rejects published messages at their own limit, and drops neither them nor replies', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     const news = defineTopic<number>('news');
-    for (let number = 0; number < REPLIES_WAITING_MAX; number++) stage.system.publish(news, number);
-    const dropped = stage.counters.repliesDropped;
-    expect(dropped).toBeGreaterThan(0);
+    let published = 0;
+    expect(() => {
+      for (; published < 2 ** 20; published++) stage.system.publish(news, published);
+    }).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
     await other.control({ op: 'name-find', name: 'nobody', request: 1 });
-    await stage.until('the news and the answer', () => told(other).length + dropped > REPLIES_WAITING_MAX);
-    expect(told(other).at(-1)).toMatchObject({ request: 1 });
+    await stage.until('the answer', () => (told(other).at(-1) as { op?: string } | undefined)?.op === 'answer');
+    expect(told(other).filter((message) => (message as { op?: string }).op === 'publish')).toHaveLength(published);
+    expect(stage.counters.repliesDropped).toBe(0);
   });
 
-  it('keeps streams running when published messages fill their share', async () => {
+  it('keeps streams running behind a flood of published messages', async () => {
     await using stage = new Stage();
     using other = new HostileNode(stage, 1);
     await openStream(stage, other);
@@ -171,7 +173,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await other.control({ op: 'stream-credit', stream: 1, credit: 1 });
     await other.isRead();
     for (let turn = 0; turn < 10; turn++) await nextTurn();
-    await stage.until('the item', () => (told(other).at(-1) as { op?: string } | undefined)?.op !== 'publish');
+    await stage.until('the item', () => (told(other).at(-1) as { op?: string } | undefined)?.op === 'stream-item');
     expect(told(other).at(-1)).toMatchObject({ op: 'stream-item', value: 0 });
   });
 

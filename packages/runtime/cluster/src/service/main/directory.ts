@@ -13,7 +13,7 @@ import type { ClusterNode } from '../node/cluster-node.ts';
 type DirectoryMessage =
   | { readonly op: 'cluster-find' | 'cluster-watch' | 'cluster-unwatch'; readonly key: string }
   | { readonly op: 'cluster-offers'; readonly key: string; readonly refs: readonly ActorRef[] }
-  | { readonly op: 'cluster-publish'; readonly topic: string; readonly payload: unknown };
+  | { readonly op: 'cluster-publish'; readonly topic: string; readonly payload: unknown; readonly canPause?: boolean };
 
 /** How long `find` waits for a process, in milliseconds. */
 const FIND_TIMEOUT = 2_000;
@@ -43,7 +43,8 @@ export class Directory implements RemoteOffers {
     this.receptionist = kernel.use(Receptionist);
     this.receptionist.remote = this;
     const topics = kernel.use(Topics);
-    topics.forward = (topic, payload) => listedTopics.has(topic) && this.publish(topic, payload);
+    topics.peers = (topic) => (listedTopics.has(topic) ? this.mains : []);
+    for (const topic of listedTopics) topics.expect(topic);
     const key = ['key', (value: unknown) => typeof value === 'string' && value.length <= KEY_LENGTH_MAX] as const;
     const ownRefs = (value: unknown, from: number): boolean =>
       Array.isArray(value) &&
@@ -60,7 +61,8 @@ export class Directory implements RemoteOffers {
       'cluster-publish': {
         fields: [['topic', (topic) => listedTopics.has(topic as string)]],
         kind: NEWS,
-        handle: (_, { topic, payload }) => topics.publishInProcess(topic, payload),
+        // A process of release 0.7 does not send `canPause`, and would reject a request to pause.
+        handle: (from, { topic, payload, canPause }) => topics.receive(from, topic, payload, canPause !== true),
       },
     });
     kernel.events.listen(this);
@@ -176,11 +178,6 @@ export class Directory implements RemoteOffers {
     if (key !== undefined) for (const main of mains) this.trySend(main, { op, key });
   }
 
-  private publish(topic: string, payload: unknown): void {
-    for (const main of this.mains) this.trySend(main, { op: 'cluster-publish', topic, payload });
-  }
-
-  /** The publisher may be on another thread, so a value that cannot be sent is logged instead of thrown. */
   private trySend(main: number, message: DirectoryMessage): void {
     try {
       if (this.kernel.isUp(main)) this.channel.send(main, message);

@@ -23,7 +23,7 @@ const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'snapshot' | 'any'> = new Map([
     ...['room-needs-barrier', 'room-barrier', 'room-over'],
     ...['stream-item', 'stream-end', 'stream-credit', 'stream-cancel'],
     // These concern only the messages between the same two nodes.
-    ...['pause-sending', 'sending-paused', 'resume-sending'],
+    ...['pause-sending', 'sending-paused', 'resume-sending', 'topic-pause', 'topic-resume', 'topic-probe'],
     // These break a backpressure deadlock. They only let messages proceed that were already sent.
     ...['let-go', 'let-through'],
     ...['cluster-find', 'cluster-watch', 'cluster-unwatch', 'cluster-offers', 'cluster-publish'],
@@ -150,7 +150,7 @@ function mapNodes(message: Fields, map: (node: unknown) => unknown): Fields {
   if (op === 'snapshot-marker')
     return { ...message, initiator: map(initiator), nodes: Array.isArray(nodes) ? nodes.map(map) : [] };
   if (op === 'let-through') return { ...message, from: map(from) };
-  if (op !== 'probe') return message;
+  if (op !== 'probe' && op !== 'topic-probe') return message;
   return {
     ...message,
     node: map(node),

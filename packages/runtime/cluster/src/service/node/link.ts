@@ -16,11 +16,11 @@ const DATA_QUEUED_MAX = MIB / 4;
 const DATA_ENCODED_MAX = MIB;
 
 /**
- * Returns the limit for queued control frames and replies, whose senders cannot pause. Published payloads are dropped
- * first and streams end next, which leaves space for replies.
+ * Returns the limit for queued control frames and replies, whose senders cannot pause. Streams end first, which leaves
+ * space for replies.
  */
 const controlQueuedMax = ({ type, kind }: Frame): number =>
-  type !== FrameType.Control ? 256 * MIB : kind === NEWS ? 32 * MIB : kind === ITEM ? 192 * MIB : 256 * MIB;
+  (type === FrameType.Control && kind === ITEM ? 192 : 256) * MIB;
 
 export interface LinkSetup extends InboxSetup {
   readonly options: core.AssociationOptions;
@@ -46,6 +46,8 @@ export class Link implements core.AssociationEffects {
   private data: FrameWriter | undefined = undefined;
   private control: FrameWriter | undefined = undefined;
   private isFlushDue = false;
+  /** The bytes of control frames and replies written since their queue was empty, without published payloads. */
+  private limitedBytes = 0;
   /** The senders that wait for `DATA_QUEUED_MAX`. */
   private waiters: (() => void)[] = [];
 
@@ -85,9 +87,18 @@ export class Link implements core.AssociationEffects {
         const { type, kind, target, sender, correlation, payload, extra } = frame;
         this.backlog.add(type as FrameType, kind, target, sender, correlation, deadline, payload, extra);
       }
-    } else if (session.controlBytes >= controlQueuedMax(frame)) throw this.busy();
-    else (this.control ??= this.newWriter('value')).write(frame);
+    } else this.writeControl(frame);
     this.flushSoon();
+  }
+
+  /** Published payloads have no limit here and use up none, because their publishers are slowed down. */
+  private writeControl(frame: Frame): void {
+    const { controlBytes } = this.association.session;
+    const writer = (this.control ??= this.newWriter('value'));
+    if (controlBytes === 0 && writer.frames === 0) this.limitedBytes = 0;
+    if (frame.type === FrameType.Control && frame.kind === NEWS) writer.write(frame);
+    else if (Math.min(controlBytes, this.limitedBytes) >= controlQueuedMax(frame)) throw this.busy();
+    else this.limitedBytes += writer.write(frame);
   }
 
   /** Sends the batches. Control goes first, because a tell may stop an actor that an earlier frame monitors. */

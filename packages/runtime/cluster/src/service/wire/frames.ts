@@ -59,11 +59,14 @@ export class FrameWriter {
     this.encoder = new Encoder(setup);
   }
 
-  /** Appends a frame to the batch. @throws TROUPE_VALUE_REFUSED, and then appends nothing */
-  write(frame: Frame): void {
-    this.length = this.encode(frame);
+  /** Appends a frame to the batch. @returns its size @throws TROUPE_VALUE_REFUSED, and then appends nothing */
+  write(frame: Frame): number {
+    const end = this.encode(frame);
+    const bytes = end - this.length;
+    this.length = end;
     this.frames++;
     if (this.length >= BATCH_BYTES) this.setup.flush();
+    return bytes;
   }
 
   /** Checks a frame that is written later, while its sender can still get the error. @throws TROUPE_VALUE_REFUSED */
