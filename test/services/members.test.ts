@@ -1,7 +1,8 @@
 /** What every service on Raft promises about member changes. The shipped code runs in simulated processes. */
+import type { Disk } from '@troupe/actors';
 import { AdminClient } from '@troupe/service-kit';
 import { allowAdmin } from 'troupe/service';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { sweep } from '../repetitions.ts';
 import { forEachService, onNodes } from './fixtures/scenarios.ts';
 import { holds, mainOf, simulate, startError, use, type World, writeTwice } from './fixtures/simulated.ts';
@@ -82,6 +83,43 @@ describe('in a cluster', () => {
         expect(await startError(world, 'b'), `killed at step ${step}`).toBeUndefined();
         expect(await voters(world, 'b'), `killed at step ${step}`).toBe('abc');
       }
+      await world.stop('c');
+      await expectToServe(world, subject, receipt, 'b');
+    });
+  });
+
+  it('finishes a replacement after a power loss has left half of any file that it writes', async () => {
+    const subject = SUBJECTS['raft'] as Subject;
+    const main = mainOf(subject, { processes, storage: { directory: '/data', create: true, join: true } });
+    await simulate(processes, main, async (world) => {
+      const receipt = await writeTwice(world, subject);
+      const disks = Object.getPrototypeOf(world.disk('b')) as Disk;
+      const { writeFile } = disks;
+      const torn = new Set<string>();
+      let onTorn: (() => void) | undefined;
+      using _spy = vi.spyOn(disks, 'writeFile').mockImplementation(async function (this: Disk, path, data, options) {
+        const notify = onTorn;
+        if (notify === undefined || !path.startsWith('/data/b/') || torn.has(path))
+          return await writeFile.call(this, path, data, options);
+        torn.add(path);
+        await writeFile.call(this, path, data.slice(0, data.length >> 1), options);
+        await this.syncDirectory('/data/b');
+        notify();
+        await new Promise(() => {});
+      });
+      for (let isTorn = true; isTorn; ) {
+        world.kill('b');
+        world.disk('b').wipe();
+        isTorn = false;
+        onTorn = () => (isTorn = true);
+        void world.start('b');
+        while (!isTorn && world.status('b') !== 'up') await world.sleep(5);
+        onTorn = undefined;
+        world.kill('b', { powerLoss: true });
+        await world.start('b');
+        expect(await startError(world, 'b'), [...torn].at(-1)).toBeUndefined();
+      }
+      expect(torn.size).toBeGreaterThan(0);
       await world.stop('c');
       await expectToServe(world, subject, receipt, 'b');
     });

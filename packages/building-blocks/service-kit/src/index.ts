@@ -88,7 +88,7 @@ export type { ShutdownPhase } from './shutdown-hooks.ts';
 export { readText, removeDurably, writeDurably } from './volumes/durable-file.ts';
 export { locationOf, type OpenVolume, type StoreLocation } from './volumes/location.ts';
 export { type LockedTable, lockTable } from './volumes/locked-table.ts';
-export { writeOrigin } from './volumes/origin.ts';
+export { replaceOrigin } from './volumes/origin.ts';
 export { RecordLog, type RecordLogOptions } from './volumes/record-log.ts';
 export { type DirectoryPlan, type PreparedDirectory, prepareDirectory } from './volumes/store-directory.ts';
 export { type VolumeRecords, volumeStorage } from './volumes/volume-storage.ts';

@@ -14,11 +14,11 @@ import {
   prepareGroup,
   type RestorePlan,
   removeDurably,
+  replaceOrigin,
   type StorageOption,
   type StoreLocation,
   spawnMember,
   writeDurably,
-  writeOrigin,
 } from '@troupe/service-kit';
 import { type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
 import { runsUserCode } from '@troupe/state-machine/internal';
@@ -200,7 +200,7 @@ export class Launcher {
     if (location !== null) {
       await makeJoining(location, joinedAfter, this.plan.machine.settings.openVolume, disk);
       const origin = await this.prepared.originForJoin();
-      if (origin !== undefined) await writeOrigin(location, origin, disk);
+      if (origin !== undefined) await replaceOrigin(location, origin, disk);
     }
     await this.record.created(self);
     await this.prepared.joined(self);
