@@ -29,6 +29,11 @@ const CATCH_UP_TICKS = 600;
 const DISK_TICKS = [0, 5, 20];
 /** A disk that stayed slower than the load would rightly keep its member from catching up. */
 const SLOW_DISK_TICKS = 20_000;
+/**
+ * A PBFT replica catches up by one log window at a time. With a tiny window and values of this length, it may be no faster
+ * than the load, which therefore ends if a replacement takes this long.
+ */
+const HEAVY_LOAD = { length: 100_000, ticks: 40_000 } as const;
 
 class ReplacementRun extends Run {
   override readonly crashesOnReply = false;
@@ -38,6 +43,8 @@ class ReplacementRun extends Run {
   bootstrap: 'needed' | 'begun' | 'done' = 'done';
   /** Whether the operator calls `replaceMember`, instead of starting the member with `storage.join`. */
   isInvited = false;
+  /** The time at which the clients stop, unless the replaced member has caught up. */
+  loadEndsAt = Infinity;
 
   constructor(workload: Workload, choose: (label: string, n: number) => number) {
     // On threads, every replacement restarts all members, which hides most of their differences.
@@ -117,7 +124,7 @@ async function replaceAll(world: World): Promise<void> {
   for (const isUnderLoad of [beginsUnderLoad, !beginsUnderLoad]) {
     await clients.operate(world.now + 50 + world.choose('time of the first replacement', 500));
     let isReplacing = true;
-    const load = clients.operateWhile(() => isUnderLoad && isReplacing, PAUSE_MAX);
+    const load = clients.operateWhile(() => isUnderLoad && isReplacing && world.now < run.loadEndsAt, PAUSE_MAX);
     const writes =
       !isUnderLoad && run.workload.bootstrap !== undefined && world.choose('one write after each start', 3) > 0;
     await untilHealthy(world, world.processes);
@@ -182,9 +189,12 @@ async function replace(world: World, run: ReplacementRun, member: string, writer
     asksAll ? world.processes : [world.pick('asked process', world.processes)],
     asksAll,
   );
+  if (workload.bootstrap !== undefined && run.settings.largeLength >= HEAVY_LOAD.length)
+    run.loadEndsAt = world.now + HEAVY_LOAD.ticks;
   await Promise.race([healthy, world.sleep(SLOW_DISK_TICKS)]);
   disk.slow(0);
   await healthy;
+  run.loadEndsAt = Infinity;
 }
 
 /** Calls `replaceMember` in another process, and returns while that call waits for the member's process. */
