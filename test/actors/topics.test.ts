@@ -1,6 +1,6 @@
 import { defineTopic } from 'troupe';
 import { describe, expect, it } from 'vitest';
-import { Member, NEWS, type News } from './fixtures/member.ts';
+import { Member, NEWS, type News, SlowStarter } from './fixtures/member.ts';
 import { onEveryHost } from './hosts.ts';
 
 onEveryHost('topics', {}, (stage) => {
@@ -91,6 +91,22 @@ onEveryHost('topics', {}, (stage) => {
         expect(await member.ask.handled()).toEqual(['first', 'second', 'last']);
         await stage.system.stop(member);
       }
+    });
+
+    it.runIf(stage.isThreaded)('reaches a thread whose first subscriber is still starting', async () => {
+      const topic = defineTopic<number>('for a slow starter');
+      const words = new Int32Array(new SharedArrayBuffer(8));
+      const spawned = stage.system.spawn(SlowStarter, { topic: topic.name, words }, { node: stage.there });
+      await stage.until(() => Atomics.load(words, 0) === 1);
+      stage.system.publish(topic, 1);
+      Atomics.store(words, 1, 1);
+      Atomics.notify(words, 1);
+      const starter = await spawned;
+      await starter.ask.taken();
+      stage.system.publish(topic, 2);
+      await stage.until(async () => (await starter.ask.taken()).includes(2));
+      expect(await starter.ask.taken()).toEqual([1, 2]);
+      await stage.system.stop(starter);
     });
 
     it('is not buffered for nodes that have no subscriber', () => {

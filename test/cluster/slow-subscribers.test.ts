@@ -14,6 +14,7 @@ const FOREVER = 3_600_000;
 type Item = readonly [publisher: number, number: number, padding: unknown];
 const ITEMS = defineTopic<Item>('items');
 const OTHER = defineTopic<Item>('other');
+const UNLISTED = defineTopic<Item>('unlisted');
 
 interface Role {
   readonly id: number;
@@ -61,6 +62,18 @@ const Party = defineActor(import.meta, 'Party', {
     chain(state, count: number, ctx) {
       ctx.publish(ITEMS, [state.id, state.sent++, PADDING]);
       if (state.sent < count) ctx.self.tell.chain(count);
+    },
+    publishUnsendable(state, [isListed, isLarge]: [boolean, boolean], ctx) {
+      try {
+        ctx.publish(isListed ? ITEMS : UNLISTED, [
+          state.id,
+          0,
+          isLarge ? 'x'.repeat(2 ** 24) : new SharedArrayBuffer(4),
+        ]);
+        return 'published';
+      } catch (error) {
+        return (error as { code: string }).code;
+      }
     },
     async loop(state, count: number, ctx) {
       while (state.sent < count) {
@@ -184,6 +197,26 @@ it.each(upTo(repetitions(12)))('subscribers receive what plain tells deliver, se
   for (const taken of told) expect(Object.values(taken).flat()).toHaveLength(total);
   expect(await outcomeOf(true)).toEqual(told);
 });
+
+it.each(['a/main', 'a/n1'] as const)(
+  'a publisher on %s gets an error for a value that cannot cross processes',
+  async (place) => {
+    const cast: Cast[] = [
+      { id: 0, place },
+      { id: 1, place: 'b/n1', topic: 'items' },
+    ];
+    const outcome = await run(cast, async ({ refs: [from, to], sleep, heard }) => {
+      const codes = [];
+      for (const listed of [true, false])
+        for (const isLarge of [true, false]) codes.push(await from.ask.publishUnsendable([listed, isLarge]));
+      await from.ask.burst([2]);
+      await sleep(500);
+      return [codes, await takenBy(to), heard];
+    });
+    const codes = ['TROUPE_VALUE_REFUSED', 'TROUPE_VALUE_REFUSED', 'published', 'published'];
+    expect(outcome).toEqual([codes, { 0: [0, 1] }, { 0: [0, 1] }]);
+  },
+);
 
 describe.each([
   ['another thread', 'a/n2'],

@@ -79,12 +79,16 @@ async function connectMain(
   const table = createNodeTableMemory(simulated && SIMULATED_NODES_MAX);
   const featureLevel = new Int32Array(new SharedArrayBuffer(4));
   const segmentBytes = createSegmentSize();
-  return new MainNetwork(
-    adapter,
-    connection,
-    { settings, self, table, featureLevel, segmentBytes, allowed: allowed.entries, peers: [] },
-    topics,
-  );
+  const listed = { allowed: allowed.entries, topics: [...topics] };
+  return new MainNetwork(adapter, connection, {
+    settings,
+    self,
+    table,
+    featureLevel,
+    segmentBytes,
+    ...listed,
+    peers: [],
+  });
 }
 
 /** The server reports immediately if no process has the name, so a restart does not wait for an eviction. */
@@ -106,7 +110,6 @@ class MainNetwork implements actors.ClusterConnection {
   private readonly adapter: Adapter;
   private readonly connection: actors.BrokerConnection;
   private readonly setup: NodeSetup;
-  private readonly topics: ReadonlySet<string>;
   private readonly node: ClusterNode;
   private readonly watchers = new Set<(view: actors.ClusterView) => void>();
   private readonly groups = new Set<actors.GroupAnnouncement>();
@@ -116,11 +119,10 @@ class MainNetwork implements actors.ClusterConnection {
   private timers!: ClusterTimers;
   private membership: MembershipDriver | undefined = undefined;
 
-  constructor(adapter: Adapter, connection: actors.BrokerConnection, setup: NodeSetup, topics: ReadonlySet<string>) {
+  constructor(adapter: Adapter, connection: actors.BrokerConnection, setup: NodeSetup) {
     this.connection = connection;
     this.adapter = adapter;
     this.setup = setup;
-    this.topics = topics;
     this.node = new ClusterNode(setup, 1, new BrokerBus(setup, adapter.broker, connection));
     this.node.onAllow = (entry) => this.allow(entry);
   }
@@ -135,7 +137,7 @@ class MainNetwork implements actors.ClusterConnection {
     this.node.attach(kernel);
     shareConnection(kernel, this.connection, this.node.bus, this.setup);
     if (this.node.snapshots) this.node.snapshots.members = () => this.membership?.state.view.members ?? [];
-    this.directory = new Directory(kernel, this.node, this.topics);
+    this.directory = new Directory(kernel, this.node, new Set(this.setup.topics));
     this.detector = new BrokerFailureDetector(kernel, this.node, this.connection, this.setup.settings, (absent) =>
       this.membership?.announce({ absent }),
     );

@@ -4,18 +4,18 @@
  */
 
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
-import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
+import { type Channel, REMOTE_FIRST, type RemoteNodes, Topics } from '@troupe/actors/host';
 import { confirmAlive, tick } from '../../core/association.ts';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../settings.ts';
-import { timeLeftAt } from '../wire/frames.ts';
+import { type FrameWriter, timeLeftAt } from '../wire/frames.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { Addresses, type Identity } from './addresses.ts';
 import { type Allowed, AllowList, allowedOf } from './allow-list.ts';
 import { ClusterTimers } from './cluster-timers.ts';
 import { Gate } from './gate.ts';
 import { CREDIT_BYTES } from './inbox.ts';
-import { EPOCHS_PER_LIFE, Link, type LinkSetup } from './link.ts';
+import { EPOCHS_PER_LIFE, Link, type LinkSetup, newWriter } from './link.ts';
 import { incarnationOf, NodeTable, type NodeTableMemory } from './node-table.ts';
 import { SnapshotMembers } from './snapshot-members.ts';
 
@@ -29,6 +29,8 @@ export interface NodeSetup {
   /** One number in shared memory. See `segment-size.ts`. */
   readonly segmentBytes: Int32Array;
   readonly allowed: readonly Allowed[];
+  /** The names of the topics that reach other processes. */
+  readonly topics: readonly string[];
   /** The incarnations of the other processes that send heartbeats. */
   readonly peers: readonly string[];
 }
@@ -161,6 +163,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       'cluster-connection': { fields: [], handle: () => this.bus.state },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
     });
+    if (kernel.index !== 0) this.validatePublished();
     kernel.use(ClusterTimers).every(interval, () => this.tick());
     this.bus.listen(kernel, id, (packet) => this.receive(packet));
   }
@@ -260,6 +263,19 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     link.write({ type, kind, target, sender, correlation, timeLeft, payload, extra }, deadline);
     return link.hasRoom(target);
   };
+
+  /** The main node relays a worker's payloads, and could not report an error to their publisher. */
+  private validatePublished(): void {
+    const listed = new Set(this.setup.topics);
+    let writer: FrameWriter | undefined;
+    const head = { type: FrameType.Control, kind: 0, target: 0, sender: 0, correlation: 0, timeLeft: 0 };
+    this.kernel.use(Topics).validate = (topic, payload) => {
+      if (this.peers.size === 0 || !listed.has(topic)) return;
+      writer ??= newWriter(this.linkSetup, 'value', () => {});
+      const message = { op: 'cluster-publish', topic, payload, canPause: true };
+      writer.validate({ ...head, payload: message, extra: undefined });
+    };
+  }
 
   private flushSoon(link: Link): void {
     this.unflushed.push(link);

@@ -197,14 +197,7 @@ export class Link implements core.AssociationEffects {
   }
 
   private newWriter(root: string): FrameWriter {
-    const { kernel, addresses } = this.setup;
-    return new FrameWriter({
-      inspector: kernel.host.inspector,
-      references: addresses,
-      root,
-      unmove: (value) => kernel.copy(value, root),
-      flush: () => this.flush(),
-    });
+    return newWriter(this.setup, root, () => this.flush());
   }
 
   private busy(): Error {
@@ -213,6 +206,11 @@ export class Link implements core.AssociationEffects {
       node,
     });
   }
+}
+
+export function newWriter({ kernel, addresses }: LinkSetup, root: string, flush: () => void): FrameWriter {
+  const unmove = (value: unknown): unknown => kernel.copy(value, root);
+  return new FrameWriter({ inspector: kernel.host.inspector, references: addresses, root, unmove, flush });
 }
 
 /** The reason for which the nodes of a process are down after it has left in order. */

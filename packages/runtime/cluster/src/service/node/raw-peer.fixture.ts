@@ -76,6 +76,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     featureLevel: new Int32Array(1),
     segmentBytes: Int32Array.of(65_536),
     allowed: [allowedOf(Open)],
+    topics: ['news'],
     peers: [ID.slice(0, 16)],
   };
   const node = new ClusterNode(setup, 1, { listen() {}, publish: (to, packet) => to === ID && peer.receive(packet) });
@@ -83,7 +84,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
     over: node.over.bind(node),
     attach(kernel: Kernel) {
       node.attach(kernel);
-      new Directory(kernel, node, new Set(['news']));
+      new Directory(kernel, node, new Set(setup.topics));
     },
     around: <Host>(host: Host) => host,
     workerSetup: () => ({ module: '', data: undefined }),
