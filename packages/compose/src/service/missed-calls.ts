@@ -23,8 +23,9 @@ import { restoredTable, type StoredTable, scan, storedForm, writesOf } from '../
 
 type TableState = TableLayer['State'];
 type Store = NonNullable<ReturnType<OpenStore>>;
-/** A state, and the sequence number of its latest call from each origin. */
-type Copy = readonly [StoredTable, ReadonlyMap<string, number>];
+/** The sequence number of a state's latest call from each origin. */
+type Latest = ReadonlyMap<string, number>;
+type Copy = readonly [StoredTable, Latest];
 
 /** `missed` is the score in the sample on which the request rests. */
 export type MissedRequest =
@@ -38,6 +39,15 @@ interface MissedReply {
   readonly isDone: boolean;
   /** Empty while the state is being serialized, and absent if there will be no copy. */
   readonly page?: Uint8Array;
+}
+
+interface Attempt {
+  /** The latest calls when the attempt began. */
+  readonly start: Latest;
+  /** The calls since then, which the other member's state may lack. */
+  readonly calls: Delivered[];
+  offer?: { from: string; copy: Uint8Array };
+  isReplaced?: true;
 }
 
 /** A call under other source text outweighs any number of calls that were merely late. */
@@ -60,6 +70,24 @@ export function writeMissed(store: Store | undefined, name: string, score: numbe
 export const latestCalls = ({ replies }: TableState): Map<string, number> =>
   new Map(Array.from(replies, ([origin, kept]) => [origin, [...kept.keys()].at(-1) ?? -1]));
 
+/**
+ * Returns the calls that follow `theirs`, or undefined if it is before `start` or after `calls` for any origin. Sequence
+ * numbers start again when an origin restarts, so a higher one does not mean a later call.
+ */
+export function callsAfter<Call extends Pick<Delivered, 'from' | 'sequence'>>(
+  theirs: Latest,
+  start: Latest,
+  calls: readonly Call[],
+): Call[] | undefined {
+  const behind = new Set([...theirs.keys(), ...start.keys()].filter((from) => theirs.get(from) !== start.get(from)));
+  const after: Call[] = [];
+  for (const call of calls) {
+    if (!behind.has(call.from)) after.push(call);
+    else if (call.sequence === theirs.get(call.from)) behind.delete(call.from);
+  }
+  return behind.size === 0 ? after : undefined;
+}
+
 export interface MissedSetup {
   readonly ctx: Context;
   readonly table: HostedTable;
@@ -79,8 +107,7 @@ export class MissedCalls {
   readonly #startedAt: number;
   /** The index of the last checkpoint. The broadcast ignores a second one with the same index. */
   #checkpointAt = 0;
-  /** `calls` are those since the attempt began, which the other member's state may lack. */
-  #attempt: { readonly calls: Delivered[]; offer?: { from: string; copy: Uint8Array }; isReplaced?: true } | undefined;
+  #attempt: Attempt | undefined;
   /** By the member that has asked. */
   readonly #copies = new Map<string, Generator<void, Uint8Array, void> | Uint8Array>();
 
@@ -118,10 +145,8 @@ export class MissedCalls {
     const attempt = this.#attempt;
     if (attempt?.offer === undefined || attempt.isReplaced || (state.index ?? 0) <= this.#checkpointAt) return;
     const [stored, theirs] = plainFromBytes(attempt.offer.copy) as Copy;
-    const own = latestCalls(state);
-    const lacking = attempt.calls.filter(({ from, sequence }) => sequence > (theirs.get(from) ?? -1));
-    const isAhead = theirs.entries().some(([origin, sequence]) => sequence > (own.get(origin) ?? -1));
-    if (isAhead || writesOf(stored) + lacking.length !== writesOf(state)) return;
+    const lacking = callsAfter(theirs, attempt.start, attempt.calls);
+    if (lacking === undefined || writesOf(stored) + lacking.length !== writesOf(state)) return;
     const next = yield* restoredTable(stored);
     for (const { call, time, seed } of lacking) yield void write(table, next, call, tableContext(time, seed), true);
     state.data = next.data;
@@ -137,7 +162,7 @@ export class MissedCalls {
     const attempt = this.#attempt;
     switch (request.kind) {
       case 'missed-begin':
-        this.#attempt = { calls: [] };
+        this.#attempt = { start: latestCalls(this.#setup.state), calls: [] };
         return { kind: 'missed', isDone: true };
       case 'missed-copy':
         return this.score > request.missed ? { kind: 'missed', isDone: false } : this.#page(request.to, request.offset);
