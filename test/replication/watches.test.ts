@@ -94,7 +94,7 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', (engine) 
       void (await simulateProcesses(
         {
           seed,
-          processes: replicas(processes, mainOf(engine, { hasShortHistory: true })),
+          processes: replicas(processes, mainOf(engine, { hasShortHistory: seed % 2 === 0 })),
           nodeApis: 'simulate',
           safetyTicks: 600_000,
         },

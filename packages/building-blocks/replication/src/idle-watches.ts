@@ -17,7 +17,8 @@ const ALONE_MAX = threshold('replication.idle-watches.aloneMax', 8, [0, 1]);
 
 /**
  * After changes that concern none of its watches, a feed pauses, so that it does not query after every commit. In a busy
- * store the pause is shorter, and lasts about this many revisions, so that the feed stays within the history.
+ * store the pause is shorter, and lasts about this many revisions, so that the feed stays within the history. A
+ * history that is shorter than the default could be overrun in any pause, so its feed has none.
  */
 const PAUSE = { milliseconds: 10, revisions: 256 } as const;
 
@@ -121,7 +122,7 @@ class Feed {
     let failure: { readonly error: unknown } | undefined;
     let answeredAt = this.#source.now();
     try {
-      for await (const { changes } of this.#source.follow(bounds({ prefix }), cursor, options)) {
+      for await (const { changes, hasLongHistory } of this.#source.follow(bounds({ prefix }), cursor, options)) {
         // The answer may lack the keys of a waiter that has joined since.
         if (signal.aborted) return;
         const [released, revisions] = [this.#released, cursor.after - this.cursor.after];
@@ -129,7 +130,7 @@ class Feed {
         this.cursor = { ...cursor };
         const elapsed = this.#source.now() - answeredAt;
         answeredAt += elapsed;
-        if (revisions === 0 || this.#released > released) continue;
+        if (!hasLongHistory || revisions === 0 || this.#released > released) continue;
         await this.#source.sleep(Math.min(PAUSE.milliseconds, Math.floor((elapsed * PAUSE.revisions) / revisions)));
       }
     } catch (error) {

@@ -75,4 +75,8 @@ export type ChangesQuery = Extract<KeyValueQuery, { kind: 'changes' }> & {
  * @internal `joined` has the revisions of the changes that belong to the same command as the change before them. It is
  * absent if there are none.
  */
-export type ChangesAnswer = Extract<KeyValueAnswer, { kind: 'changes' }> & { readonly joined?: readonly number[] };
+export type ChangesAnswer = Extract<KeyValueAnswer, { kind: 'changes' }> & {
+  readonly joined?: readonly number[];
+  /** Only for `omitsValues`: the limits of the history are at least the defaults. */
+  readonly hasLongHistory?: true;
+};
