@@ -1,4 +1,5 @@
 import { KERNEL_DEFAULTS, STAT_COUNT } from '@troupe/actors';
+import { TOPIC_SLOTS_BYTES } from '@troupe/actors/internal';
 import { expect, test } from 'vitest';
 import { jsonLogger } from '../host/log.ts';
 import { createDoorbellMemory, RING_BYTES_DEFAULT } from '../ring/index.ts';
@@ -16,7 +17,11 @@ function life(): NodeLife {
     stats: new SharedArrayBuffer(STAT_COUNT * Float64Array.BYTES_PER_ELEMENT),
     doorbells: createDoorbellMemory(2),
     cores: 2,
-    shared: { logLevel: new Int32Array(1), nameSlots: new Int32Array(1), topicSlots: new Int32Array(1) },
+    shared: {
+      logLevel: new Int32Array(1),
+      nameSlots: new Int32Array(1),
+      topicSlots: new Int32Array(TOPIC_SLOTS_BYTES / 4),
+    },
     ringBytes: RING_BYTES_DEFAULT,
     redelivery: ['none', 'none'],
     blamesWaiting: false,
