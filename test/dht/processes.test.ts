@@ -74,6 +74,27 @@ it.each(['store.json', 'raft/c/origin', 'members/c'])(
     }),
 );
 
+it('restores the vote of a wiped process after a kill at any moment of creating its Raft store', () =>
+  scripted(async (world) => {
+    await fill(world);
+    for (let ticks = 0, isCreated = false; !isCreated; ticks += 4) {
+      await world.stop('c');
+      world.disk('c').wipe();
+      world.disk('c').slow(4);
+      world.start('c').catch(() => {});
+      await untilExists(world, 'c', 'raft/c');
+      await world.sleep(ticks);
+      isCreated = await world.disk('c').exists('data/raft/c/origin');
+      world.kill('c');
+      await world.start('c');
+      await world.sleep(3_000);
+      await world.call('c', (store) => store.rebalanced());
+    }
+    await world.stop('b');
+    await world.sleep(5_000);
+    expect(await world.call('c', (store) => store.get('!key'))).toBe(2);
+  }));
+
 it('starts alone after a full stop, and rejects a renamed process', () =>
   scripted(async (world) => {
     await fill(world);

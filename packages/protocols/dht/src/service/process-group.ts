@@ -60,9 +60,7 @@ export class ProcessGroup extends StoreGroup {
     try {
       this.raft = await this.#open(voters, directory?.isNew !== false || (acceptDataLoss && !hasMember));
     } catch (error) {
-      const isLost =
-        isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') || isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING');
-      if (!isLost) throw error;
+      if (!lacksStore(error)) throw error;
       await this.#mustShareRestore();
       // The founders may all have left.
       const running = await findMembers(host, { protocol: 'raft', group: controlName(name) });
@@ -160,6 +158,12 @@ export class ProcessGroup extends StoreGroup {
     return atRisk.size < this.store.settings.core.w ? overdue : undefined;
   }
 }
+
+/** Whether this process's voter has no store, or only what an interrupted join has left of one. */
+const lacksStore = (error: unknown): boolean =>
+  isTroupeError(error, 'TROUPE_CORE_STORAGE_LOST') ||
+  isTroupeError(error, 'TROUPE_RAFT_STORE_MISSING') ||
+  (isTroupeError(error, 'TROUPE_RAFT_STORE_DAMAGED') && error.data['isIncomplete'] === true);
 
 function explainNoMajority(error: unknown): never {
   if (isTroupeError(error, 'TROUPE_RAFT_NO_LEADER'))

@@ -317,7 +317,7 @@ export function memberStore(volume: Volume): LogStore {
   throw raftError(
     'TROUPE_RAFT_STORE_DAMAGED',
     `The store of ${volume.owner} was never completely created. If the cluster has never run, remove its directory and bootstrap, restore or recover it again. Otherwise remove the member, clear its store's path, and join it again.`,
-    { owner: volume.owner },
+    { owner: volume.owner, isIncomplete: true },
   );
 }
 
