@@ -14,6 +14,17 @@ it.each(['inside', 'outside'])('keeps the slot of a caller %s an actor while the
   expect(await writer.ask.rows()).toBe(PRODUCERS * ROWS);
 });
 
+it('keeps the slot of a caller outside an actor, although an actor that does not wait fills the mailbox', async () => {
+  await using run = await running({ nodes: 'inline', askTimeout: 60_000 });
+  const { system } = run;
+  const writer = await system.spawn(Writer, undefined, { mailbox: { overflow: 'block' } });
+  const producer = await system.spawn(Producer);
+  for (let row = 0; row < 100; row++) producer.tell.flood(writer);
+  await produce(writer);
+  await producer.ask.flood(writer);
+  await vi.waitFor(async () => expect(await writer.ask.rows()).toBe(PRODUCERS * ROWS + 101 * 4), 10_000);
+});
+
 it('accepts the tells of producers on every thread', async () => {
   await using run = await running({ nodes: 2, askTimeout: 60_000 });
   const { system } = run;

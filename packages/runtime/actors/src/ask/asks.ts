@@ -86,6 +86,7 @@ export class Asks {
       if (cell === undefined) this.askRemote(pending, payload, opens);
       else {
         const value = isPrimitive(payload) ? payload : kernel.copy(payload, 'payload');
+        if (caller === undefined) kernel.admission.beforeOutsideSend(cell);
         cell.deliver(kind | ASK, value, opens ? openingOf(pending) : pending);
       }
       if (caller !== undefined) kernel.probes.onAsk(pending);

@@ -27,6 +27,7 @@ export function tell(ref: ActorRef, kind: number, payload: unknown): void {
       sender = ctx.cell;
     }
   }
+  if (sender === undefined) cell.kernel.admission.beforeOutsideSend(cell);
   const context = cell.kernel.current.interceptor?.capture();
   if (context === undefined) cell.deliver(kind, value, sender);
   else tellWithContext(cell, kind, value, sender, context);
