@@ -1,4 +1,5 @@
 import { VALUE_LENGTH_MAX } from '@troupe/dht/service';
+import { defineTopic } from 'troupe';
 import { attach, start } from 'troupe/cache';
 import { describe, expect, it } from 'vitest';
 import { CacheClient } from '../dht/fixtures/clients.ts';
@@ -87,6 +88,23 @@ describe('a cache', () => {
       await cache.delete('key');
       await world.sleep(10);
       expect(await client.ask.get('key')).toBeUndefined();
+    }));
+
+  it('invalidates the near cache of a thread that is far behind, without waiting for it', () =>
+    simulate(2, async (system, world) => {
+      const cache = await start(system, { nodes: ['main'], near: { ttl: Infinity } });
+      const client = await system.spawn(CacheClient, undefined, { node: 'n2' });
+      await cache.set('key', 'old');
+      await world.sleep(10);
+      expect(await client.ask.get('key')).toBe('old');
+      world.pause('n2', 2_000);
+      const [topic, megabyte] = [defineTopic<unknown>('flood'), new Array(2 ** 17)];
+      expect(() => {
+        for (let n = 0; n < 200; n++) system.publish(topic, megabyte);
+      }).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
+      for (const key of ['other', 'key']) await cache.set(key, 'new', { timeout: 500 });
+      await world.sleep(3_000);
+      expect(await client.ask.get('key')).toBe('new');
     }));
 
   it('acknowledges a write only after its replicas have it', () =>

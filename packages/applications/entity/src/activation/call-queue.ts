@@ -136,8 +136,10 @@ export class CallQueue {
   }
 
   private get canWrite(): boolean {
-    const { state, contents } = this.activation;
-    return state.writer === undefined && this.attempt?.phase !== 'saving' && !contents.isCongested;
+    const { state, contents, outputs } = this.activation;
+    return (
+      state.writer === undefined && this.attempt?.phase !== 'saving' && !contents.isCongested && !outputs.isCongested
+    );
   }
 
   /** Returns whether the node's time slice is used up. If so, the entity runs again in a later one. */

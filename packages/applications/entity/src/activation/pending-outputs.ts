@@ -1,11 +1,20 @@
 import { assert } from '@troupe/protocol';
 import type { Output } from '../delivery/work.ts';
 
+/** No further handler starts while this many published bytes wait for the next save. */
+const PUBLISHED_BYTES_MAX = 2 ** 22;
+
 /** The replies and sends of one entity that wait for a save. */
 export class PendingOutputs {
+  /** The size of the payloads that the unsaved outputs publish. */
+  publishedBytes = 0;
   private unsaved: Output[] = [];
   /** The outputs of the batch in flight. */
   private saving: readonly Output[] | undefined = undefined;
+
+  get isCongested(): boolean {
+    return this.publishedBytes >= PUBLISHED_BYTES_MAX;
+  }
 
   get isSaving(): boolean {
     return this.saving !== undefined;
@@ -34,6 +43,7 @@ export class PendingOutputs {
   takeAll(): readonly Output[] {
     const { unsaved } = this;
     this.unsaved = [];
+    this.publishedBytes = 0;
     return this.endSave()?.concat(unsaved) ?? unsaved;
   }
 }

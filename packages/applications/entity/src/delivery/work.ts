@@ -42,7 +42,8 @@ export interface Step<Context> {
 export interface Output {
   readonly work: Work;
   readonly answer: Answer;
-  readonly sends: readonly (() => void)[];
+  /** One that publishes may return a `Slowdown`. */
+  readonly sends: readonly (() => unknown)[];
 }
 
 const ignore = (): void => {};

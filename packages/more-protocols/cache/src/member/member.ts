@@ -63,8 +63,10 @@ export class Member {
     this.directory = new Directory(host, settings, () => (isClustered || this.view) && this.#checkIfUnstable());
     const size = (): number => this.#partitions.values().reduce((sum, { bytes }) => sum + bytes, 0);
     this.memory = new MemoryPressure(host, this.directory, size);
-    this.#send = near && isClustered ? relaySender(host, name) : (keys) => host.publish(invalidationTopic(name), keys);
-    this.#clearNearCaches = near && !isClustered ? () => host.publish(invalidationTopic(name), null) : () => {};
+    const publish = (keys: readonly string[] | null): void =>
+      host.publishOrSummarize(invalidationTopic(name), keys, null);
+    this.#send = near && isClustered ? relaySender(host, name) : publish;
+    this.#clearNearCaches = near && !isClustered ? () => publish(null) : () => {};
   }
 
   /** Counts the voters whose thread is not down. */

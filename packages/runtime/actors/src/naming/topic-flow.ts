@@ -54,6 +54,8 @@ class Peer {
   pausedBytes = 0;
   /** The topics that this node has asked it to pause, each with the causes. */
   readonly pausing = new Map<string, Set<Bottleneck>>();
+  /** The topics on which it is sent nothing until it has caught up. */
+  readonly postponed = new Set<string>();
 }
 
 export class TopicFlow implements KernelListener {
@@ -61,8 +63,10 @@ export class TopicFlow implements KernelListener {
   private readonly channel: Channel<FlowMessage>;
   private readonly quota: NodeQuota;
   private readonly peers = new Map<number, Peer>();
-  /** The local subscribers for which other nodes were paused. */
+  /** The local subscribers that publishers wait for. */
   private readonly full = new Map<Cell, Bottleneck>();
+  /** The bytes that each of them has got beyond its capacity from local publishers that cannot be paused. */
+  private readonly overflow = new Map<Cell, number>();
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
@@ -116,6 +120,31 @@ export class TopicFlow implements KernelListener {
     return peer === undefined || peer.sent.outside - peer.read.outside < OUTSIDE_BYTES_MAX;
   }
 
+  /** Returns whether a node is too far behind to be sent a topic. If so, `onCaughtUp` of the first such call runs later. */
+  postpone(node: number, topic: string, onCaughtUp: () => void): boolean {
+    const peer = this.peers.get(node);
+    if (peer === undefined) return false;
+    if (peer.postponed.has(topic)) return true;
+    const bottleneck = this.bottleneckOf(node, topic);
+    if (bottleneck === undefined) return false;
+    peer.postponed.add(topic);
+    bottleneck.onClear(() => {
+      peer.postponed.delete(topic);
+      if (this.peers.get(node) === peer && this.kernel.isUp(node)) onCaughtUp();
+    });
+    return true;
+  }
+
+  /** Counts a payload that a local publisher, which cannot be paused, has added to a full mailbox. */
+  countOverflow(cell: Cell, bytes: number): void {
+    this.mailboxOf(cell);
+    this.overflow.set(cell, (this.overflow.get(cell) ?? 0) + bytes);
+  }
+
+  isOverflowing(cell: Cell): boolean {
+    return (this.overflow.get(cell) ?? 0) >= OUTSIDE_BYTES_MAX;
+  }
+
   /** Asks a node to pause a topic until a bottleneck has cleared. */
   pause(node: number, topic: string, cause: Bottleneck): void {
     if (!this.kernel.isUp(node)) return;
@@ -150,6 +179,7 @@ export class TopicFlow implements KernelListener {
   release(cell: Cell): void {
     const bottleneck = this.full.get(cell);
     this.full.delete(cell);
+    this.overflow.delete(cell);
     bottleneck?.clear();
   }
 

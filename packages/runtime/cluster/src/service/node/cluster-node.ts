@@ -163,7 +163,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       'cluster-connection': { fields: [], handle: () => this.bus.state },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
     });
-    if (kernel.index !== 0) this.validatePublished();
+    this.validatePublished();
     kernel.use(ClusterTimers).every(interval, () => this.tick());
     this.bus.listen(kernel, id, (packet) => this.receive(packet));
   }
@@ -264,7 +264,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     return link.hasRoom(target);
   };
 
-  /** The main node relays a worker's payloads, and could not report an error to their publisher. */
+  /** The main node sends the payloads of workers and entities later, and could not report an error to their publisher. */
   private validatePublished(): void {
     const listed = new Set(this.setup.topics);
     let writer: FrameWriter | undefined;

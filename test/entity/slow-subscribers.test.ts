@@ -1,0 +1,273 @@
+/** An entity's publishes arrive as an actor's do, between threads and between processes. Time is virtual. */
+
+import { memoryStore } from '@troupe/entity/extension';
+import { createSystem, defineActor, defineTopic, type RefOf, type System } from 'troupe';
+import { defineEntity, startEntities } from 'troupe/entity';
+import { nats } from 'troupe/nats';
+import { RandomChooser, type SimulatedProcess } from 'troupe/sim';
+import { describe, expect, it } from 'vitest';
+import { repetitions } from '../repetitions.ts';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
+import { start } from './fixtures/kit.ts';
+
+/** The overflow allowance of 8 MiB holds about 40 of these. */
+const PADDING = 'x'.repeat(100_000);
+/** It takes a megabyte of memory, but little time to simulate. */
+const HEAVY = new Array(2 ** 17);
+const LONG = { timeout: 600_000 };
+const FOREVER = 3_600_000;
+
+type Item = readonly [publisher: string, number: number, padding: unknown];
+const ITEMS = defineTopic<Item>('items');
+const OTHER = defineTopic<number>('other');
+const UNLISTED = defineTopic<unknown>('unlisted');
+
+const Feed = defineEntity(import.meta, 'Feed', {
+  init: () => ({ sent: 0, touches: 0 }),
+  on: {
+    burst(state, count: number, ctx) {
+      for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
+    },
+    heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
+    tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
+    other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
+    fail(_state, _none: undefined, ctx) {
+      ctx.publish(ITEMS, [ctx.key, -1, '']);
+      throw new RangeError('failed');
+    },
+    unsendable(state, [isListed, isLarge]: [boolean, boolean], ctx) {
+      state.touches++;
+      ctx.publish(isListed ? ITEMS : UNLISTED, [ctx.key, -1, isLarge ? 'x'.repeat(2 ** 24) : new SharedArrayBuffer(4)]);
+    },
+    touch: (state) => ++state.touches,
+    sent: (state) => state.sent,
+    where: (_state, _none: undefined, ctx) => ctx.node,
+  },
+});
+
+const ActorFeed = defineActor(import.meta, 'ActorFeed', {
+  init: (key: string) => ({ key, sent: 0 }),
+  on: {
+    burst(state, count: number, ctx) {
+      for (let n = 0; n < count; n++) ctx.publish(ITEMS, [state.key, state.sent++, PADDING]);
+    },
+    touch: () => 0,
+  },
+});
+
+interface Habits {
+  /** How long it takes for each item. */
+  readonly delay?: number;
+  /** Whether it asks the publisher of each item. */
+  readonly asks?: 'entity' | 'actor' | undefined;
+}
+
+const Reader = defineActor(import.meta, 'Reader', {
+  init: (habits: Habits) => ({ ...habits, taken: {} as Record<string, number[]> }),
+  hooks: { started: (_state, ctx) => ctx.subscribe(ITEMS, 'take') },
+  on: {
+    async take({ taken, delay = 0, asks }, [key, number]: Item, ctx) {
+      (taken[key] ??= []).push(number);
+      if (delay > 0) await ctx.sleep(delay);
+      if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
+      if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
+    },
+    stall: (_state, delay: number, ctx) => ctx.sleep(delay),
+    taken: (state) => state.taken,
+  },
+});
+type ReaderRef = RefOf<typeof Reader>;
+
+const PLACES = ['a/main', 'b/main', 'b/n1', 'a/n1'] as const;
+interface Cast extends Habits {
+  readonly place: (typeof PLACES)[number];
+  readonly capacity?: number;
+}
+
+interface Stage {
+  readonly system: System;
+  readonly sleep: (delay: number) => Promise<void>;
+  readonly readers: readonly [ReaderRef, ...ReaderRef[]];
+}
+
+/** Runs a scenario in process `a`, whose node `host` runs the entities. */
+async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise<T>, host = 'n1'): Promise<T> {
+  const storage = memoryStore();
+  const main = async ({ name, sleep }: SimulatedProcess<unknown>) => {
+    const role = name === 'a' ? 'host' : 'client';
+    const cluster = nats({ servers: 'nats.invalid', name: 'test', process: name, role });
+    const nodes = name === 'a' && host === 'main' ? 'inline' : ['n1'];
+    const system = await createSystem({ nodes, definitions: [Reader, ITEMS, OTHER], cluster });
+    await startEntities(system, { entities: [Feed], storage });
+    return { system, sleep };
+  };
+  let result: T | undefined;
+  await simulateProcesses({ processes: replicas(['a', 'b'], main), livenessTicks: 600_000 }, async (world) => {
+    await allUp(world);
+    await world.sleep(3_000);
+    for (const [id, { place, capacity = 4, ...habits }] of cast.entries()) {
+      const [process, node] = place.split('/') as [string, string];
+      const options = { node, mailbox: { capacity }, offer: `${id}`, shutdown: 'kill' } as const;
+      await world.call(
+        process,
+        async ({ system }) => void (await (await system.spawn(Reader, habits, options)).ask.taken()),
+      );
+    }
+    result = await world.call(
+      'a',
+      async ({ system, sleep }) => {
+        const readers = await Promise.all(cast.map(async (_, id) => (await system.find(`${id}`))[0]));
+        expect(await system.entity(Feed, 'x').ask.where()).toContain(host);
+        return await scenario({ system, sleep, readers: readers as never });
+      },
+      LONG,
+    );
+  });
+  return result as T;
+}
+
+const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
+const takenBy = (ref: ReaderRef) => ref.room().then(() => ref.ask.taken(undefined, LONG));
+const outcomeOf = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'done',
+    (error) => error.code,
+  );
+
+it.each(upTo(repetitions(10)))('subscribers receive from an entity what an actor delivers, seed %i', async (seed) => {
+  const chooser = new RandomChooser(seed);
+  const draw = (n: number): number => chooser.choose('plan', n);
+  const host = ['main', 'n1'][draw(2)];
+  const plans = upTo(2).map(() => ({
+    place: PLACES[draw(host === 'main' ? 3 : 4)] as Cast['place'],
+    capacity: 4 + draw(24),
+    delay: draw(3) * 5,
+    isAsking: draw(2) === 0,
+    stall: draw(3_000),
+  }));
+  const bursts = upTo(8).map(() => [draw(2) === 0 ? 'x' : 'y', 5 + draw(30), draw(3), draw(100)] as const);
+  const outcomeFor = (publisher: 'entity' | 'actor') =>
+    run(
+      plans.map(({ isAsking, stall: _, ...cast }) => ({ ...cast, asks: isAsking ? publisher : undefined })),
+      async ({ system, sleep, readers }) => {
+        const spawn = (name: string) => system.spawn(ActorFeed, name, { name, node: host as string });
+        const actors = { x: await spawn('x'), y: await spawn('y') };
+        for (const [id, { stall }] of plans.entries()) readers[id]?.tell.stall(stall);
+        for (const [key, count, mode, pause] of bursts) {
+          const entity = system.entity(Feed, key);
+          const feed = publisher === 'entity' ? entity : actors[key];
+          if (mode === 0) await feed.ask.burst(count, LONG);
+          else if (mode === 1 || publisher === 'actor') feed.tell.burst(count);
+          else await entity.send.burst(count);
+          if (publisher === 'entity') await entity.ask.fail().catch(() => {});
+          await sleep(pause);
+        }
+        await sleep(120_000);
+        return await Promise.all(readers.map(takenBy));
+      },
+      host,
+    );
+  const expected = await outcomeFor('actor');
+  const total = bursts.reduce((sum, [, count]) => sum + count, 0);
+  for (const taken of expected) expect(Object.values(taken).flat()).toHaveLength(total);
+  expect(await outcomeFor('entity')).toEqual(expected);
+});
+
+it.each(['main', 'n1'])('a handler on %s fails for a value that cannot cross processes', async (host) => {
+  const scenario = async ({ system, sleep, readers: [reader] }: Stage) => {
+    const feed = system.entity(Feed, 'x');
+    const outcomes = [];
+    for (const isListed of [true, false])
+      for (const isLarge of [true, false]) outcomes.push(await outcomeOf(feed.ask.unsendable([isListed, isLarge])));
+    await feed.ask.burst(2);
+    await sleep(500);
+    return [outcomes, await feed.ask.touch(), await takenBy(reader)];
+  };
+  const outcomes = ['TROUPE_VALUE_REFUSED', 'TROUPE_VALUE_REFUSED', 'done', 'done'];
+  expect(await run([{ place: 'b/n1' }], scenario, host)).toEqual([outcomes, 3, { x: [0, 1] }]);
+});
+
+describe.each([
+  ['the same thread', 'a/n1'],
+  ['another thread', 'a/main'],
+  ['a thread of another process', 'b/n1'],
+] as const)('a subscriber on %s', (_name, place) => {
+  /** Publishes until the entity is rejected, and returns the number of payloads. */
+  async function fill({ system }: Stage): Promise<number> {
+    for (let sent = 0; sent < 200; sent++) {
+      const outcome = await outcomeOf(system.entity(Feed, 'x').ask.heavy());
+      if (outcome === 'done') continue;
+      expect(outcome).toBe('TROUPE_MAILBOX_FULL');
+      return sent;
+    }
+    throw new Error('The buffer has no limit.');
+  }
+
+  it('that is slow slows the caller, which gets no error', async () => {
+    const taken = await run([{ place, delay: 50 }], async ({ system, sleep, readers: [reader] }) => {
+      for (let n = 0; n < 150; n++) await system.entity(Feed, 'x').ask.heavy();
+      await sleep(10_000);
+      return await takenBy(reader);
+    });
+    expect(taken).toEqual({ x: upTo(150) });
+  });
+
+  it('that is stuck fails the calls that publish, and delays only the messages that do', async () => {
+    await run([{ place }], async (stage) => {
+      const { system, sleep, readers } = stage;
+      const feed = system.entity(Feed, 'x');
+      readers[0].tell.stall(100_000);
+      const sent = await fill(stage);
+      expect([await feed.ask.sent(), await feed.ask.touch()]).toEqual([sent, 1]);
+      await system.entity(Feed, 'y').ask.other();
+      feed.tell.heavy();
+      await feed.send.heavy();
+      await sleep(10_000);
+      expect(await feed.ask.sent()).toBe(sent + 1);
+      await sleep(100_000);
+      await feed.ask.heavy();
+      await sleep(500);
+      expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 3) });
+    });
+  });
+});
+
+describe('a subscriber that never continues', () => {
+  async function stuck() {
+    const kit = await start([Feed]);
+    const reader = await kit.system.spawn(Reader, {}, { mailbox: { capacity: 1 }, shutdown: 'kill' });
+    await reader.ask.taken();
+    reader.tell.stall(FOREVER);
+    const feed = kit.system.entity(Feed, 'x');
+    for (let n = 0; n < 100; n++) await kit.after(1_000, feed.ask.heavy());
+    return { ...kit, feed };
+  }
+
+  it('makes the sender of tells get an error', async () => {
+    const { system, feed } = await stuck();
+    const flood = async (): Promise<void> => {
+      for (let n = 1; n <= 100_000; n++) {
+        feed.tell.tiny();
+        if (n % 10_000 === 0) await system.advance(1_000);
+      }
+    };
+    expect(await outcomeOf(flood())).toBe('TROUPE_MAILBOX_FULL');
+  });
+
+  it('does not keep the entities from stopping, or a caller from its reply', async () => {
+    const kit = await start([Feed]);
+    const reader = await kit.system.spawn(Reader, {}, { mailbox: { capacity: 1 }, shutdown: 'kill' });
+    await reader.ask.taken();
+    reader.tell.stall(FOREVER);
+    const call = outcomeOf(kit.system.entity(Feed, 'x').ask.burst(5));
+    await kit.system.advance(1);
+    await kit.entities.close();
+    expect(await call).toBe('done');
+  });
+
+  it('does not keep the entities from stopping while tells wait', async () => {
+    const { feed, entities, after } = await stuck();
+    feed.tell.heavy();
+    expect(await after(60_000, outcomeOf(entities.close()))).toBe('done');
+  });
+});
