@@ -20,7 +20,7 @@ const FOREVER = 3_600_000;
 type Item = readonly [publisher: string, number: number, padding: unknown];
 const ITEMS = defineTopic<Item>('items');
 const OTHER = defineTopic<number>('other');
-const UNLISTED = defineTopic<unknown>('unlisted');
+const UNLISTED = defineTopic<Item>('unlisted');
 
 const Feed = defineEntity(import.meta, 'Feed', {
   init: () => ({ sent: 0, touches: 0 }),
@@ -230,6 +230,21 @@ describe.each([
       expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 3) });
     });
   });
+});
+
+it('an entity whose save is slow does not pile up what it publishes', async () => {
+  const { system, disk } = await start([Feed]);
+  const feed = system.entity(Feed, 'x');
+  await feed.ask.touch();
+  const received: number[] = [];
+  system.subscribe(ITEMS, ([, number]) => received.push(number));
+  const release = disk.hold();
+  const calls = Promise.all(upTo(100).map(() => feed.ask.heavy()));
+  await system.advance(100);
+  release();
+  await calls;
+  expect(received).toEqual(upTo(100));
+  expect(disk.saves.length).toBeGreaterThan(10);
 });
 
 describe('a subscriber that never continues', () => {
