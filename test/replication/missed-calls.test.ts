@@ -78,7 +78,7 @@ describe.each([
     });
   });
 
-  it('corrects a member that has missed two edits, and is stopped before the comparison', async () => {
+  it('corrects a member that has missed two edits, and is stopped right after its start', async () => {
     const { run, deploy } = group('abc');
     await run(withFee(0), async (world) => {
       await world.stop('a');
@@ -86,11 +86,116 @@ describe.each([
       await deploy(world, withFee(10), 'bc');
       await add(world, 'c', 100);
       await deploy(world, withFee(30));
-      await world.sleep(200);
-      expect(await totalAt(world, 'a')).toBe(140);
+      await world.stop('a');
       await deploy(world, withFee(30));
       expect(await settledTotals(world, 'abc')).toEqual([190, 190, 190]);
     });
+  });
+
+  /** Every right total is a multiple of 1,000, because the later calls add the fee to their amount. */
+  it.each(sweep([0, 1, 2, 3, 4, 5, 6, 7]))(
+    'never answers from missed calls, under load and kills (seed %i)',
+    async (seed) => {
+      const [old, next] = seed % 2 === 0 ? [free, edited] : [withFee(0), withFee(10)];
+      const { run, deploy } = group('abc', 'x'.repeat(seed % 4 === 3 ? 1_500_000 : 0));
+      async function scenario(world: World): Promise<void> {
+        const missed = 1 + world.choose('missed calls', 30);
+        await world.stop('c');
+        for (let call = 0; call < missed; call++) await add(world, call % 3 === 0 ? 'a' : 'b', 1_000);
+        await deploy(world, next);
+        const answers: number[] = [];
+        const calls = { sent: missed, acknowledged: missed };
+        const end = world.now + 5_000;
+        async function use(member: string, isWrite: boolean): Promise<void> {
+          for (; world.now < end; await world.sleep(1 + world.choose('pause', 150))) {
+            await world.whenUp(member);
+            calls.sent += Number(isWrite);
+            const answer = await (isWrite
+              ? add(world, member, 1_010)
+              : world.call(member, ({ handle }) => handle.ask.total(undefined, { member }))
+            ).catch(() => undefined);
+            if (answer === undefined) continue;
+            answers.push(answer);
+            calls.acknowledged += Number(isWrite);
+          }
+        }
+        async function kill(): Promise<void> {
+          for (let kills = world.choose('kills', 3); kills > 0; kills--) {
+            const member = world.choose('victim', 3) === 0 ? 'a' : 'c';
+            await world.sleep(world.choose('moment', 250));
+            world.kill(member, { powerLoss: true });
+            await world.start(member);
+          }
+        }
+        await Promise.all([use('a', true), use('b', true), use('c', true), use('c', false), kill()]);
+        expect(answers.length).toBeGreaterThan(20);
+        expect(answers.filter((total) => total % 1_000 !== 0)).toEqual([]);
+        const [total = 0, ...others] = await settledTotals(world, 'abc');
+        expect(others).toEqual([total, total]);
+        expect(total % 1_000).toBe(0);
+        expect(total).toBeGreaterThanOrEqual(1_000 * calls.acknowledged);
+        expect(total).toBeLessThanOrEqual(1_000 * calls.sent);
+      }
+      await run(old, scenario, seed);
+    },
+  );
+
+  it('serves with a member down, although the others have both missed calls', async () => {
+    const { run, deploy } = group('abc');
+    await run(free, async (world) => {
+      await world.stop('a');
+      await world.stop('b');
+      await add(world, 'c', 100);
+      await Promise.all([world.start('a'), world.start('b')]);
+      await world.sleep(100);
+      world.kill('c');
+      await deploy(world, rebuilt, 'ab');
+      await add(world, 'a', 1);
+      await world.sleep(500);
+      await world.start('c');
+      expect(await settledTotals(world, 'abc')).toEqual([101, 101, 101]);
+    });
+  });
+
+  it('stops if it is not deterministic, also when calls are concurrent', async () => {
+    let draws = 0;
+    await group('abc').run({ add: (state) => (state.total += 2 ** draws++) }, async (world) => {
+      await Promise.all([...'abcabc'].map((member) => add(world, member, 1)));
+      await world.sleep(10_000);
+      for (const member of 'abc')
+        await expect(totalAt(world, member)).rejects.toMatchObject({ code: 'TROUPE_STATE_DIFFERS' });
+    });
+  });
+
+  it('stops a member that gets another state from the same calls in the same order', async () => {
+    const { run, deploy } = group('abc');
+    await run(withFee(0), async (world) => {
+      await Promise.all([...'abc'].map((member) => add(world, member, 100)));
+      await deploy(world, withFee(10), 'c');
+      await world.sleep(3_000);
+      await add(world, 'a', 100);
+      await world.sleep(6_000);
+      await expect(totalAt(world, 'c')).rejects.toMatchObject({ code: 'TROUPE_STATE_DIFFERS' });
+      expect([await totalAt(world, 'a'), await totalAt(world, 'b')]).toEqual([400, 400]);
+    });
+  });
+
+  it.each(sweep([0, 1, 2]))('never stops a table whose state depends on the order of calls (seed %i)', async (seed) => {
+    const on: Handlers = {
+      // The keys have the order of their first calls, and the rounding of the sum follows that order.
+      add: (state, amount) => void (state.amounts ??= new Map()).set(amount, amount),
+      sum: (state) => (state.total = [...state.amounts.values()].reduce((sum, amount) => sum + amount, 0)),
+    };
+    async function scenario(world: World): Promise<void> {
+      const amounts = [1e17, 1, -1e17];
+      await Promise.all(amounts.map((amount, at) => add(world, 'abc'[at] as string, amount)));
+      await world.sleep(3_000);
+      await world.call('a', ({ handle }) => handle.ask.sum());
+      await world.sleep(10_000);
+      const totals = await Promise.all([...'abc'].map((member) => totalAt(world, member)));
+      expect(totals.filter((total) => total === 0 || total === 1)).toHaveLength(3);
+    }
+    await group('abc').run(on, scenario, seed);
   });
 
   it('corrects the members that have run the calls of an edited member with the old code', async () => {

@@ -170,7 +170,7 @@ function wrongOnce(): Code {
   return { ...silent, apply: (state, amount) => void (state.total += amount + (errors-- > 0 ? 1_000 : 0)) };
 }
 
-it.each(['a machine on raft', 'a table on raft', 'a table on broadcast'])(
+it.each(['a machine on raft', 'a table on raft', 'a table on broadcast', 'a causal table on broadcast'])(
   'a member of %s that differs from the majority stops, although its results are equal',
   async (engine) => {
     const { logs } = await simulateProcesses({ processes: { a: mainOf(engine, wrongOnce()) } }, async (world) => {
@@ -183,12 +183,9 @@ it.each(['a machine on raft', 'a table on raft', 'a table on broadcast'])(
   },
 );
 
-it.each([
-  ['no majority shows which is right', 'a table on raft', 'ab'],
-  ['their calls have no total order', 'a causal table on broadcast', 'abc'],
-])('members that differ continue if %s', async (_, engine, members) => {
+it('members that differ continue if no majority shows which is right', async () => {
   const { logs } = await simulateProcesses(
-    { processes: { a: mainOf(engine, wrongOnce(), members) } },
+    { processes: { a: mainOf('a table on raft', wrongOnce(), 'ab') } },
     async (world) => {
       await allUp(world);
       await world.call('a', ({ write }) => write(1));

@@ -16,6 +16,8 @@ export interface NestedCore {
   readonly path: readonly string[];
   /** Returns the state of its member or table layer, from that of the outermost core. */
   readonly stateIn: (root: State) => State;
+  /** Returns the state of a table's broadcast. */
+  readonly broadcastIn?: (root: State) => State;
   /** Returns its durable state, if it has any, from that of the outermost core. */
   readonly durableIn: (root: Durable) => Durable;
 }
@@ -36,7 +38,11 @@ export function nestedCores(
       (root) => durableIn(root)?.core,
     );
   const table = findTable(core);
-  if (table !== undefined) return [{ table, path, stateIn: (root) => stateIn(root).layers[0], durableIn }];
+  const layerIn =
+    (at: number): NestedCore['stateIn'] =>
+    (root) =>
+      stateIn(root).layers[at];
+  if (table !== undefined) return [{ table, path, stateIn: layerIn(0), broadcastIn: layerIn(1), durableIn }];
   const program = findProgram(core);
   if (program === undefined) return [];
   const parts = Object.entries(program.parts).flatMap(([name, part]) =>

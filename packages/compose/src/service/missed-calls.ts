@@ -1,42 +1,52 @@
 /**
- * Corrects a member of a table without a total order that may have run calls with other code than their origins did.
+ * A member of a table without a total order may run calls with other code than their origins did.
  *
- * Such members exchange only calls, and correct ones can differ, for example in the rounding of a sum. A difference
- * therefore cannot stop a member. But any member's state is valid for the calls that it contains. A member that has run
- * missed calls, and then differs, takes the state of a member that has not.
+ * Such members exchange only calls, and any member's state is valid for the calls that it contains. A member that has run
+ * missed calls therefore takes the state of one that has not, if the two differ. Until then it holds its replies.
+ * `correct-members.ts` carries the state between them.
  *
  * A call is *missed* if it was made before the member's start, or under other source text. The text alone would not show
  * an edit to a helper or a constant.
  */
 import type { Context } from '@troupe/actors';
-import { isTroupeError } from '@troupe/protocol';
+import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { markFinal } from '@troupe/protocol/internal';
-import { askCheck, type CheckedMember, type Reconcile, type StartedMembers } from '@troupe/replication/internal';
-import { type ClientHost, clientHost, createError } from '@troupe/service-kit';
+import { clientHost, createError } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import { SAVE } from '../core/handlers.ts';
-import { write } from '../core/table/calls.ts';
+import { type TableReply, write } from '../core/table/calls.ts';
 import { tableContext } from '../core/table/table-context.ts';
-import { BARRIER, type Delivered, type HostedTable, type TableLayer } from '../core/table/table-layer.ts';
+import type { Delivered, HostedTable, TableLayer } from '../core/table/table-layer.ts';
 import { restoredTable, type StoredTable, scan, storedForm, writesOf } from '../core/table/table-state.ts';
+import { digestOf } from './table-digest.ts';
 
 type TableState = TableLayer['State'];
 type Store = NonNullable<ReturnType<OpenStore>>;
 /** The sequence number of a state's latest call from each origin. */
 type Latest = ReadonlyMap<string, number>;
-type Copy = readonly [StoredTable, Latest];
 
-/** `missed` is the score in the sample on which the request rests. */
+interface Copy {
+  readonly stored: StoredTable;
+  readonly latest: Latest;
+  readonly score: number;
+  /** The replies to the receiver's own calls. */
+  readonly replies: Map<number, TableReply>;
+}
+
+/** `isOwn` is set by the member's own process. `score` is that of the status on which the request rests. */
 export type MissedRequest =
+  | { readonly kind: 'missed-status'; readonly isOwn: boolean }
   | { readonly kind: 'missed-begin' }
-  | { readonly kind: 'missed-copy'; readonly missed: number; readonly to: string; readonly offset: number }
+  | { readonly kind: 'missed-copy'; readonly to: string; readonly offset: number }
   | { readonly kind: 'missed-offer'; readonly from: string; readonly copy: Uint8Array }
-  | { readonly kind: 'missed-end'; readonly missed: number; readonly isEqual: boolean; readonly isSaved: boolean };
+  | { readonly kind: 'missed-end'; readonly isSaved: boolean }
+  | { readonly kind: 'missed-release'; readonly score: number; readonly isSource: boolean };
 
-interface MissedReply {
-  readonly kind: 'missed';
-  readonly isDone: boolean;
+export interface MissedReply {
+  readonly score: number;
+  readonly writes: number;
+  readonly isHolding: boolean;
+  readonly isDone?: boolean;
   /** Empty while the state is being serialized, and absent if there will be no copy. */
   readonly page?: Uint8Array;
 }
@@ -47,14 +57,16 @@ interface Attempt {
   /** The calls since then, which the other member's state may lack. */
   readonly calls: Delivered[];
   offer?: { from: string; copy: Uint8Array };
-  isReplaced?: true;
+  /** Set once the member has the offered state: what that takes off its score. */
+  relief?: number;
 }
 
 /** A call under other source text outweighs any number of calls that were merely late. */
 const SCORE = { late: 1, edited: 2 ** 26 } as const;
 const PAGE_BYTES = 1 << 20;
 const TURN_MILLISECONDS = 5;
-const ASK = { timeout: 10_000 } as const;
+/** A member of a restored system may have no process that corrects it. It holds replies this long. @units milliseconds */
+const UNATTENDED_HOLD = 3_000;
 
 export const missedName = (path: readonly string[]): string => ['missed', ...path].join('/');
 
@@ -95,13 +107,13 @@ export interface MissedSetup {
   readonly store: OpenStore | undefined;
   readonly name: string;
   onReplaced(): void;
-  /** Called when the score has returned to 0. */
-  onCleared(): void;
+  /** Called when the score has fallen. */
+  onConfirmed(): void;
 }
 
 /** The member's side. */
 export class MissedCalls {
-  /** Weighs the missed calls since the member's state was last confirmed. */
+  /** Weighs the missed calls that have produced the member's state. */
   score: number;
   readonly #setup: MissedSetup;
   readonly #startedAt: number;
@@ -110,20 +122,35 @@ export class MissedCalls {
   #attempt: Attempt | undefined;
   /** By the member that has asked. */
   readonly #copies = new Map<string, Generator<void, Uint8Array, void> | Uint8Array>();
+  #isHolding: boolean;
+  #holdsUntil: number;
+  /** The origins of late calls. Each starts one hold, because all its calls are late while its clock is behind. */
+  readonly #lateOrigins = new Set<string>();
 
   constructor(setup: MissedSetup) {
+    const host = clientHost(setup.ctx);
     this.#setup = setup;
-    this.#startedAt = Math.floor(clientHost(setup.ctx).wall());
+    this.#startedAt = Math.floor(host.wall());
+    this.#holdsUntil = host.now() + UNATTENDED_HOLD;
     this.score = missedIn(setup.store?.(), setup.name);
+    this.#isHolding = this.score > 0;
+  }
+
+  /** Whether replies must wait, because the state may be wrong. */
+  get isHolding(): boolean {
+    return this.#isHolding && clientHost(this.#setup.ctx).now() < this.#holdsUntil;
   }
 
   /** @param isReplay whether the member has run the call before. The replay check covers such a call. */
   onCall(delivered: Delivered, isReplay: boolean): void {
-    const { code } = this.#setup.table;
-    const { time, source = code } = delivered;
+    const { from, time } = delivered;
     this.#attempt?.calls.push(delivered);
-    if (isReplay || (source === code && time >= this.#startedAt)) return;
-    this.#setScore(this.score + (source === code ? SCORE.late : SCORE.edited));
+    const weight = isReplay ? 0 : this.#weightOf(delivered);
+    if (weight === 0) return;
+    this.#setScore(this.score + weight);
+    if (time >= this.#startedAt || this.#lateOrigins.has(from)) return;
+    this.#lateOrigins.add(from);
+    this.#isHolding = true;
   }
 
   /** A restart would fail in the same way. @throws TROUPE_STATE_DIFFERS if the member lacks a call's handler */
@@ -143,14 +170,23 @@ export class MissedCalls {
   *beforeCheckpoint(): Generator<void, void, void> {
     const { ctx, table, state, onReplaced } = this.#setup;
     const attempt = this.#attempt;
-    if (attempt?.offer === undefined || attempt.isReplaced || (state.index ?? 0) <= this.#checkpointAt) return;
-    const [stored, theirs] = plainFromBytes(attempt.offer.copy) as Copy;
-    const lacking = callsAfter(theirs, attempt.start, attempt.calls);
-    if (lacking === undefined || writesOf(stored) + lacking.length !== writesOf(state)) return;
+    if (attempt?.offer === undefined || attempt.relief !== undefined || (state.index ?? 0) <= this.#checkpointAt)
+      return;
+    const { stored, latest, score, replies } = plainFromBytes(attempt.offer.copy) as Copy;
+    const lacking = callsAfter(latest, attempt.start, attempt.calls);
+    if (score >= this.score || lacking === undefined || writesOf(stored) + lacking.length !== writesOf(state)) return;
     const next = yield* restoredTable(stored);
-    for (const { call, time, seed } of lacking) yield void write(table, next, call, tableContext(time, seed), true);
+    for (const { from, sequence, call, time, seed } of lacking) {
+      const reply = write(table, next, call, tableContext(time, seed), true);
+      if (from === state.self) replies.set(sequence, reply);
+      yield;
+    }
+    const isEqual = (yield* digestOf(next.data)).values === (yield* digestOf(state.data)).values;
+    attempt.relief = this.score - lacking.reduce((sum, call) => sum + this.#weightOf(call), score);
+    if (isEqual) return;
     state.data = next.data;
-    attempt.isReplaced = true;
+    const own = state.replies.get(state.self);
+    for (const [sequence, reply] of replies) if (own?.has(sequence)) own.set(sequence, reply);
     onReplaced();
     ctx.log.warn(
       { member: ctx.name, from: attempt.offer.from },
@@ -161,35 +197,54 @@ export class MissedCalls {
   answer(request: MissedRequest): MissedReply | undefined {
     const attempt = this.#attempt;
     switch (request.kind) {
+      case 'missed-status':
+        if (request.isOwn) this.#holdsUntil = Number.POSITIVE_INFINITY;
+        return this.#status();
       case 'missed-begin':
         this.#attempt = { start: latestCalls(this.#setup.state), calls: [] };
-        return { kind: 'missed', isDone: true };
+        return this.#status();
       case 'missed-copy':
-        return this.score > request.missed ? { kind: 'missed', isDone: false } : this.#page(request.to, request.offset);
+        return { ...this.#status(), ...this.#page(request.to, request.offset) };
       case 'missed-offer':
         if (attempt !== undefined) attempt.offer = request;
-        return { kind: 'missed', isDone: true };
+        return this.#status();
       case 'missed-end': {
         this.#attempt = undefined;
-        const isDone = request.isEqual || (request.isSaved && attempt?.isReplaced === true);
-        if (isDone && this.score === request.missed) {
-          this.#setScore(0);
-          this.#setup.onCleared();
-        }
-        return { kind: 'missed', isDone };
+        const relief = request.isSaved ? attempt?.relief : undefined;
+        if (relief !== undefined) this.#confirm(this.score - relief);
+        return { ...this.#status(), isDone: relief !== undefined };
       }
+      case 'missed-release':
+        if (request.isSource && request.score === this.score) this.#confirm(0);
+        this.#isHolding = false;
+        return this.#status();
       default:
         return undefined;
     }
   }
 
-  #page(to: string, offset: number): MissedReply {
+  #status(): MissedReply {
+    return { score: this.score, writes: writesOf(this.#setup.state), isHolding: this.#isHolding };
+  }
+
+  #weightOf({ time, source }: Delivered): number {
+    if (source !== undefined && source !== this.#setup.table.code) return SCORE.edited;
+    return time < this.#startedAt ? SCORE.late : 0;
+  }
+
+  #confirm(score: number): void {
+    this.#isHolding = false;
+    this.#setScore(score);
+    this.#setup.onConfirmed();
+  }
+
+  #page(to: string, offset: number): Pick<MissedReply, 'isDone' | 'page'> {
     const { ctx, state } = this.#setup;
     const host = clientHost(ctx);
     const known = this.#copies.get(to);
     let copy = offset === 0 && known instanceof Uint8Array ? undefined : known;
-    if (copy === undefined && offset > 0) return { kind: 'missed', isDone: false };
-    copy ??= scan(state, copyOf(state));
+    if (copy === undefined && offset > 0) return {};
+    copy ??= scan(state, copyOf(state, this.score, to as NodeId));
     this.#copies.delete(to);
     for (const end = host.now() + TURN_MILLISECONDS; !(copy instanceof Uint8Array) && host.now() < end; ) {
       try {
@@ -197,13 +252,13 @@ export class MissedCalls {
         if (step.done) copy = step.value;
       } catch {
         // The samples report a state that cannot be stored.
-        return { kind: 'missed', isDone: false };
+        return {};
       }
     }
     const page = copy instanceof Uint8Array ? copy.subarray(offset, offset + PAGE_BYTES) : new Uint8Array();
     const isDone = copy instanceof Uint8Array && offset + PAGE_BYTES >= copy.length;
     if (!isDone) this.#copies.set(to, copy);
-    return { kind: 'missed', isDone, page };
+    return { isDone, page };
   }
 
   #setScore(score: number): void {
@@ -217,48 +272,8 @@ export class MissedCalls {
   }
 }
 
-function* copyOf(state: TableState): Generator<void, Uint8Array, void> {
-  return plainToBytes([yield* storedForm(state), latestCalls(state)] satisfies Copy);
-}
-
-/** The side of the process that has started the member. @param requestOf addresses a handler of the table */
-export function reconcileMissed(
-  host: ClientHost,
-  find: StartedMembers['find'],
-  requestOf: (handler: string) => object,
-): Reconcile {
-  const ask = (id: string, request: MissedRequest) =>
-    askCheck<MissedReply, MissedRequest>(host, find(id), request, ASK);
-  const succeeds = async (member: CheckedMember | undefined, handler: string): Promise<boolean> =>
-    'value' in ((await askCheck<object, object>(host, member, requestOf(handler), ASK)) ?? {});
-
-  async function adopt(self: string, from: string, missed: number): Promise<boolean> {
-    await ask(self, { kind: 'missed-begin' });
-    const pages: Uint8Array[] = [];
-    for (let offset = 0, isDone = false; !isDone; ) {
-      const reply = await ask(from, { kind: 'missed-copy', missed, to: self, offset });
-      if (reply?.page === undefined) return false;
-      pages.push(reply.page);
-      offset += reply.page.length;
-      isDone = reply.isDone;
-    }
-    if (!(await succeeds(find(self), BARRIER))) return false;
-    await ask(self, { kind: 'missed-offer', from, copy: Buffer.concat(pages) });
-    return await succeeds(find(self), SAVE);
-  }
-
-  return async (own, peers, size) => {
-    // A member of release 0.7 has no score.
-    const all = [own, ...peers]
-      .flatMap(({ id, sample: { state, missed } }) => (missed === undefined ? [] : [{ id, state, missed }]))
-      .sort((a, b) => a.missed - b.missed || (a.id < b.id ? -1 : 1));
-    const [best] = all;
-    // An absent member may have missed nothing.
-    if (best === undefined || (best.missed > 0 && all.length < size)) return false;
-    const { state, missed = 0 } = own.sample;
-    const isEqual = all.some((each) => (each === best || each.missed === 0) && each.state === state);
-    const isSaved = !isEqual && (await adopt(own.id, best.id, best.missed));
-    const reply = await ask(own.id, { kind: 'missed-end', missed, isEqual, isSaved });
-    return !isEqual && reply?.isDone === true;
-  };
+function* copyOf(state: TableState, score: number, to: NodeId): Generator<void, Uint8Array, void> {
+  const stored = yield* storedForm(state);
+  const replies = new Map(state.replies.get(to));
+  return plainToBytes({ stored, latest: latestCalls(state), score, replies } satisfies Copy);
 }
