@@ -30,8 +30,8 @@ const DISK_TICKS = [0, 5, 20];
 /** A disk that stayed slower than the load would rightly keep its member from catching up. */
 const SLOW_DISK_TICKS = 20_000;
 /**
- * A PBFT replica catches up by one log window at a time. With a tiny window and values of this length, it may be no faster
- * than the load, which therefore ends if a replacement takes this long.
+ * A PBFT replica writes every checkpoint that it passes. With a tiny interval and values of this length, those writes limit
+ * the group too, so the replica gains nothing on it. The load therefore ends if a replacement takes this long.
  */
 const HEAVY_LOAD = { length: 100_000, ticks: 40_000 } as const;
 
