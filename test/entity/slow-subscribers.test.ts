@@ -30,6 +30,12 @@ const Feed = defineEntity(import.meta, 'Feed', {
     },
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
+    tinyUnlessFull(state, _none: undefined, ctx) {
+      try {
+        ctx.publish(ITEMS, [ctx.key, state.sent, '']);
+        state.sent++;
+      } catch {}
+    },
     other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
     fail(_state, _none: undefined, ctx) {
       ctx.publish(ITEMS, [ctx.key, -1, '']);
@@ -60,15 +66,21 @@ interface Habits {
   readonly delay?: number;
   /** Whether it asks the publisher of each item. */
   readonly asks?: 'entity' | 'actor' | undefined;
+  /** Whether it awaits `room()` on the publisher of each item. */
+  readonly awaitsRoom?: boolean;
+  /** Whether it asks entity 'y' to publish an item for each item of 'x'. */
+  readonly confirms?: boolean;
 }
 
 const Reader = defineActor(import.meta, 'Reader', {
   init: (habits: Habits) => ({ ...habits, taken: {} as Record<string, number[]> }),
   hooks: { started: (_state, ctx) => ctx.subscribe(ITEMS, 'take') },
   on: {
-    async take({ taken, delay = 0, asks }, [key, number]: Item, ctx) {
+    async take({ taken, delay = 0, asks, awaitsRoom, confirms }, [key, number]: Item, ctx) {
       (taken[key] ??= []).push(number);
       if (delay > 0) await ctx.sleep(delay);
+      if (awaitsRoom) await ctx.entity(Feed, key).room();
+      if (confirms && key === 'x') await ctx.entity(Feed, 'y').ask.tiny();
       if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
       if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
     },
@@ -203,16 +215,20 @@ describe.each([
     throw new Error('The buffer has no limit.');
   }
 
-  it('that is slow slows the caller, which gets no error', async () => {
-    const taken = await run([{ place, delay: 50 }], async ({ system, sleep, readers: [reader] }) => {
-      for (let n = 0; n < 150; n++) await system.entity(Feed, 'x').ask.heavy();
-      await sleep(10_000);
+  it('that is slow gets every item from a caller that retries', async () => {
+    let retries = 0;
+    const taken = await run([{ place, delay: 500 }], async ({ system, sleep, readers: [reader] }) => {
+      for (let n = 0; n < 150; n++)
+        for (; (await outcomeOf(system.entity(Feed, 'x').ask.heavy())) === 'TROUPE_MAILBOX_FULL'; retries++)
+          await sleep(1_000);
+      await sleep(100_000);
       return await takenBy(reader);
     });
     expect(taken).toEqual({ x: upTo(150) });
+    expect(retries).toBeGreaterThan(0);
   });
 
-  it('that is stuck fails the calls that publish, and delays only the messages that do', async () => {
+  it('that is stuck fails the asks and tells that publish, and delays the reliable messages that do', async () => {
     await run([{ place }], async (stage) => {
       const { system, sleep, readers } = stage;
       const feed = system.entity(Feed, 'x');
@@ -223,11 +239,11 @@ describe.each([
       feed.tell.heavy();
       await feed.send.heavy();
       await sleep(10_000);
-      expect(await feed.ask.sent()).toBe(sent + 1);
+      expect(await feed.ask.sent()).toBe(sent);
       await sleep(100_000);
       await feed.ask.heavy();
       await sleep(500);
-      expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 3) });
+      expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 2) });
     });
   });
 });
@@ -247,42 +263,44 @@ it('an entity whose save is slow does not pile up what it publishes', async () =
   expect(disk.saves.length).toBeGreaterThan(10);
 });
 
-describe('a subscriber that never continues', () => {
-  async function stuck() {
+describe('a subscriber that is behind', () => {
+  async function stalled(delay: number, habits: Habits = {}) {
     const kit = await start([Feed]);
-    const reader = await kit.system.spawn(Reader, {}, { mailbox: { capacity: 1 }, shutdown: 'kill' });
+    const reader = await kit.system.spawn(Reader, habits, { mailbox: { capacity: 1 }, shutdown: 'kill' });
     await reader.ask.taken();
-    reader.tell.stall(FOREVER);
-    const feed = kit.system.entity(Feed, 'x');
-    for (let n = 0; n < 100; n++) await kit.after(1_000, feed.ask.heavy());
-    return { ...kit, feed };
+    reader.tell.stall(delay);
+    return { ...kit, reader, feed: kit.system.entity(Feed, 'x') };
   }
 
-  it('makes the sender of tells get an error', async () => {
-    const { system, feed } = await stuck();
-    const flood = async (): Promise<void> => {
-      for (let n = 1; n <= 100_000; n++) {
-        feed.tell.tiny();
-        if (n % 10_000 === 0) await system.advance(1_000);
-      }
-    };
-    expect(await outcomeOf(flood())).toBe('TROUPE_MAILBOX_FULL');
+  it('can await room() on the entity, after more tells than room() allows', async () => {
+    const { system, reader, feed, after } = await stalled(1_000, { awaitsRoom: true });
+    for (let n = 0; n < 100; n++) feed.tell.heavy();
+    for (let n = 0; n < 20_000; n++) feed.tell.tinyUnlessFull();
+    await system.advance(2_000);
+    expect(await after(1_000, takenBy(reader))).toEqual({ x: upTo(await feed.ask.sent()) });
   });
 
-  it('does not keep the entities from stopping, or a caller from its reply', async () => {
-    const kit = await start([Feed]);
-    const reader = await kit.system.spawn(Reader, {}, { mailbox: { capacity: 1 }, shutdown: 'kill' });
-    await reader.ask.taken();
-    reader.tell.stall(FOREVER);
-    const call = outcomeOf(kit.system.entity(Feed, 'x').ask.burst(5));
-    await kit.system.advance(1);
-    await kit.entities.close();
-    expect(await call).toBe('done');
+  it('is not delayed when it asks a handler that publishes on its topic', async () => {
+    const { system, reader, feed, after } = await stalled(1_000, { confirms: true });
+    feed.tell.burst(50);
+    await system.advance(1_000);
+    expect(await after(1, takenBy(reader))).toEqual({ x: upTo(50), y: upTo(50) });
   });
 
-  it('does not keep the entities from stopping while tells wait', async () => {
-    const { feed, entities, after } = await stuck();
-    feed.tell.heavy();
-    expect(await after(60_000, outcomeOf(entities.close()))).toBe('done');
+  it('gets no more from tells than from asks, and each tell is applied or reported', async () => {
+    const byAsks = await stalled(FOREVER);
+    for (let n = 0; n < 200; n++) await byAsks.after(1_000, byAsks.feed.ask.heavy());
+    const limit = await byAsks.feed.ask.sent();
+    expect(limit).toBeLessThan(200);
+
+    const { system, feed, entities, after } = await stalled(FOREVER);
+    for (let n = 0; n < 200; n++) {
+      feed.tell.heavy();
+      await system.advance(1_000);
+    }
+    expect(await feed.ask.sent()).toBe(limit);
+    expect(await after(1, outcomeOf(entities.close()))).toBe('done');
+    const failures = system.logs.filter(({ text }) => text === 'a tell to an entity failed');
+    expect(failures).toHaveLength(200 - limit);
   });
 });

@@ -59,7 +59,6 @@ export class Invoker {
     const { gate, kind } = invocation;
     const run = (): unknown => invocation.run();
     gate.handler = gate.activation.type.handlers.get(kind);
-    gate.isTell = invocation.work.origin?.isTell === true;
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     this.slice.beginCall(gate.activation.type.timeout);

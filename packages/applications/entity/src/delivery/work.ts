@@ -42,8 +42,7 @@ export interface Step<Context> {
 export interface Output {
   readonly work: Work;
   readonly answer: Answer;
-  /** One that publishes may return a `Slowdown`. */
-  readonly sends: readonly (() => unknown)[];
+  readonly sends: readonly (() => void)[];
 }
 
 const ignore = (): void => {};

@@ -11,11 +11,10 @@ import type { BareKernel, Timer } from '@troupe/actors/host';
 import { threshold } from '@troupe/protocol/internal';
 import type { Activation } from '../activation/activation.ts';
 import { RECOVERY_DELAY } from '../delivery/outbox.ts';
-import { Slowdown, SlowedReplies } from '../delivery/slowed-replies.ts';
-import type { Output, Work } from '../delivery/work.ts';
+import type { Output } from '../delivery/work.ts';
 import { namespaceOf, partOf } from '../namespaces.ts';
 import { packChanges } from '../routing/packed-changes.ts';
-import { type Answer, type CoordinatorMessage, type Lease, Outcome } from '../routing/protocol.ts';
+import { type CoordinatorMessage, type Lease, Outcome } from '../routing/protocol.ts';
 import { routerFor } from '../routing/router.ts';
 import { type EntityChange, itemSize } from '../store/entity-store.ts';
 import { StagingLink } from '../store/postgres-staging.ts';
@@ -51,7 +50,6 @@ interface Pipeline {
 export class Saver {
   /** Whether no other system can claim shards. */
   isExclusive = true;
-  readonly slowed: SlowedReplies;
   private readonly kernel: BareKernel;
   /** Stops serving a shard. `error` is undefined if another owner has claimed it. */
   private readonly lose: (lease: Lease, error: unknown) => void;
@@ -69,7 +67,6 @@ export class Saver {
     this.kernel = kernel;
     this.lose = lose;
     this.progress = kernel.use(Progress);
-    this.slowed = new SlowedReplies(kernel);
   }
 
   get isRunning(): boolean {
@@ -225,27 +222,19 @@ export class Saver {
       if (activation.live !== undefined) for (const stream of activation.live.streams) stream.onSaved();
     }
     for (const { work, answer, sends } of outputs) {
-      let slowdowns: Slowdown[] | undefined;
       for (const send of sends) {
         try {
-          const result = send();
-          if (result instanceof Slowdown) (slowdowns ??= []).push(result);
+          send();
         } catch (err) {
           activation.log.warn({ err }, 'an entity could not send a message');
         }
       }
       const outbox = work.reply && activation.contents.outbox;
       if (outbox?.isStaging) activation.output(work, answer);
-      else if (outbox?.replies?.isHolding)
-        outbox.replies.add(this.reply.bind(this, activation, work, answer, slowdowns));
-      else this.reply(activation, work, answer, slowdowns);
+      else if (outbox?.replies?.isHolding) outbox.replies.add(work.answer.bind(work, answer));
+      else work.answer(answer);
     }
     this.progress.notify();
-  }
-
-  private reply(activation: Activation, work: Work, answer: Answer, slowdowns: Slowdown[] | undefined): void {
-    if (slowdowns === undefined || work.reply === undefined || activation.isClosed) work.answer(answer);
-    else this.slowed.add(activation.shard, slowdowns, work.answer.bind(work, answer));
   }
 }
 
