@@ -9,6 +9,7 @@ import { CallRecord } from '../calls/call-record.ts';
 import { serviceError } from '../errors.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { HAS_LEFT } from './crash-stop-watch.ts';
+import { hasStopped } from './majority-watch.ts';
 import { LEFT } from './member-core.ts';
 import type { Members } from './members.ts';
 
@@ -33,13 +34,16 @@ export class Call {
   readonly #members: Members;
   readonly #plan: CallPlan;
   readonly #record: CallRecord;
-  /** Cancels the ask in flight when the signal aborts or the handle closes. */
+  /** Cancels the ask in flight when the signal aborts, the handle closes or the majority is lost. */
   readonly #controller = new AbortController();
   #attemptTimeout: number;
   /** The members that have replied that they have left the protocol. */
   #left: readonly NodeId[] = [];
   #hasFailed = false;
   #isLostTooOften = false;
+  /** The error of a member that has stopped with TROUPE_STATE_DIFFERS, which may explain why there is no reply. */
+  #stopped: Error | undefined;
+  #isHopeless = false;
 
   constructor(lifetime: Lifetime, members: Members, plan: CallPlan) {
     this.#lifetime = lifetime;
@@ -55,9 +59,14 @@ export class Call {
     const abort = (): void => this.#controller.abort();
     const stopListening = this.#lifetime.onClose(abort);
     if (signal !== undefined) this.#record.endWith(signal, abort);
+    const stopWatching = this.#members.majority?.watch((stopped, isMajorityLost) => {
+      this.#stopped = stopped;
+      if (isMajorityLost) this.#giveUp(stopped as Error);
+    });
     try {
       return await this.#attempts();
     } finally {
+      stopWatching?.();
       stopListening();
       this.#record.settle();
     }
@@ -65,13 +74,14 @@ export class Call {
 
   get #timeLeft(): number {
     const { isClosed, host } = this.#lifetime;
-    return isClosed || this.#record.isCancelled ? 0 : this.#record.timeLeft(host.now());
+    return isClosed || this.#isHopeless || this.#record.isCancelled ? 0 : this.#record.timeLeft(host.now());
   }
 
   async #attempts(): Promise<unknown> {
     const { host } = this.#lifetime;
     const { request } = this.#plan;
     const { signal } = this.#controller;
+    const { majority } = this.#members;
     while (this.#timeLeft > 0) {
       const candidates = this.#candidates();
       let stopped = 0;
@@ -82,16 +92,24 @@ export class Call {
         const sentAt = host.now();
         this.#record.beginAttempt();
         const outcome = await askMember(host, ref, { kind: 'request', request }, { timeout, signal });
+        majority?.note(id, outcome.kind === 'unreached' ? outcome.error : undefined);
         if (outcome.kind !== 'replied') this.#onFailure(id, outcome, candidates.length, sentAt);
         else if ((outcome.reply as { readonly kind?: unknown } | null)?.kind === LEFT) this.#onLeft(id, candidates);
         else return outcome.reply;
-        if (outcome.kind === 'unreached' && isTroupeError(outcome.error, 'TROUPE_STATE_DIFFERS')) stopped++;
+        if (outcome.kind !== 'unreached' || !hasStopped(outcome.error)) continue;
+        stopped++;
+        if (stopped === candidates.length || majority?.isLostWithout(stopped)) this.#giveUp(outcome.error);
       }
-      // Such a member does not return before its program has changed.
-      if (stopped > 0 && stopped === candidates.length && !this.#record.mayHaveEffect) throw this.#record.last;
-      await this.#record.pause(this.#lifetime, PAUSE);
+      if (!this.#isHopeless) await this.#record.pause(this.#lifetime, PAUSE);
     }
     throw this.#error();
+  }
+
+  /** Ends the call, because no member can answer it until an operator has acted. */
+  #giveUp(stopped: Error): void {
+    this.#stopped = stopped;
+    this.#isHopeless = true;
+    this.#controller.abort();
   }
 
   /** Throws unless the request can go to another member. The layers above the stopped one have handled it. */
@@ -119,7 +137,8 @@ export class Call {
 
   #candidates(): NodeId[] {
     const { member } = this.#plan;
-    if (member === undefined) return this.#members.inOrder;
+    const { inOrder, majority } = this.#members;
+    if (member === undefined) return majority?.order(inOrder) ?? inOrder;
     this.#mustBeMember(member);
     return [member];
   }
@@ -138,10 +157,18 @@ export class Call {
     if (this.#lifetime.isClosed) return this.#unanswered('TROUPE_SERVICE_CLOSED', 'the handle is closed.', undefined);
     if (signal?.aborted === true)
       return this.#unanswered('TROUPE_SERVICE_CANCELLED', 'its signal aborted.', signal.reason);
+    const stopped = this.#stopped;
+    if (stopped !== undefined && this.#isHopeless) {
+      if (!this.#record.mayHaveEffect) return stopped;
+      return this.#unanswered('TROUPE_STATE_DIFFERS', `too many members have stopped. ${stopped.message}`, stopped);
+    }
     if (this.#hasFailed)
       return this.#unanswered('TROUPE_SERVICE_FAILED', `the member failed. ${rootMessage(error)}`, error);
-    if (timeout === 0 || isTroupeError(error, 'TROUPE_ASK_TIMEOUT'))
-      return this.#unanswered('TROUPE_SERVICE_TIMEOUT', `it timed out after ${timeout} ms.`, error);
+    if (timeout === 0 || isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) {
+      const hint =
+        stopped === undefined ? '' : ` A member has stopped, so the majority may be missing. ${stopped.message}`;
+      return this.#unanswered('TROUPE_SERVICE_TIMEOUT', `it timed out after ${timeout} ms.${hint}`, error);
+    }
     if (isTroupeError(error, 'TROUPE_MAILBOX_FULL') || isTroupeError(error, 'TROUPE_REFUSED'))
       return this.#unanswered('TROUPE_SERVICE_OVERLOADED', `the member is overloaded. ${error.message}`, error);
     if (this.#isLostTooOften) {

@@ -6,6 +6,7 @@ import { serviceError } from '../errors.ts';
 import { watchMembers } from '../groups/member-actors.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { mustRunDefinition } from '../service-handle.ts';
+import { MajorityWatch } from './majority-watch.ts';
 import type { MemberRef, StatusReply } from './member-core.ts';
 
 /** Services of all definitions share one namespace, so `attach` finds and rejects a service with another definition. */
@@ -30,6 +31,8 @@ export class Members {
   listed: readonly NodeId[] | undefined;
   /** The latest ref of each member that has been found. */
   readonly refs: Map<NodeId, MemberRef>;
+  /** Present if the core answers only with a majority. */
+  majority: MajorityWatch | undefined;
   readonly #host: ClientHost;
   readonly #name: string;
   readonly #listeners = new Set<() => void>();
@@ -59,6 +62,11 @@ export class Members {
       for (const listener of this.#listeners) listener();
     };
     lifetime.onClose(watchMembers(host, { protocol: PROTOCOL, group: name }, update));
+  }
+
+  /** Makes calls fail with the cause as soon as too many members have stopped with TROUPE_STATE_DIFFERS. */
+  requireMajority(lifetime: Lifetime): void {
+    this.majority = new MajorityWatch(lifetime, this);
   }
 
   /** The known members, with the preferred one first. */
