@@ -1,4 +1,4 @@
-/** Tries the switch to the latest version on copies of a state. */
+/** Tries the switch to a version on copies of a state. */
 import { join, restoreInTurns, type Snapshots, snapshotInTurns } from '../incremental-snapshots.ts';
 import { applySwitch, type Versions } from './versions.ts';
 
@@ -22,12 +22,13 @@ export function* rehearse<State>(
   versions: Versions<State>,
   snapshots: Snapshots<State>,
   data: Uint8Array,
+  to: number,
 ): Rehearsal<{ migrated: State; restored: State }> {
   function* migrateCopy(): Rehearsal<State> {
     // A machine may keep and mutate the bytes that it restores.
     const copy = yield* restoreInTurns(snapshots, new Uint8Array(data));
     yield 'pause';
-    applySwitch(versions, copy, { to: versions.latest }, true);
+    applySwitch(versions, copy, { to }, true);
     yield 'pause';
     return copy;
   }

@@ -108,7 +108,7 @@ it('rehearses a large state in many steps, and leaves it unchanged', () => {
   const state = machine.create();
   for (let key = 0; key < 5_000; key++) machine.apply(state, { kind: 'put', key: `${key}`, value: 'x'.repeat(80) }, AT);
   const data = atOnce(bytesOf(machine, state));
-  expect([...rehearse(versionsOf(machine), machine as never, data)].length).toBeGreaterThan(20);
+  expect([...rehearse(versionsOf(machine), machine as never, data, 2)].length).toBeGreaterThan(20);
   expect(state.version).toBe(1);
 });
 
