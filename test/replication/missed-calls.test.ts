@@ -97,7 +97,7 @@ describe.each([
     'never answers from missed calls, under load and kills (seed %i)',
     async (seed) => {
       const [old, next] = seed % 2 === 0 ? [free, edited] : [withFee(0), withFee(10)];
-      const { run, deploy } = group('abc', 'x'.repeat(seed % 4 === 3 ? 1_500_000 : 0));
+      const { run, deploy } = group('abc', 'x'.repeat(seed % 4 === 2 ? 1_500_000 : 0));
       async function scenario(world: World): Promise<void> {
         const missed = 1 + world.choose('missed calls', 30);
         await world.stop('c');
@@ -139,6 +139,36 @@ describe.each([
       await run(old, scenario, seed);
     },
   );
+
+  it('holds its replies again when an origin returns with more missed calls', async () => {
+    const { run, deploy } = group('abc');
+    await run(free, async (world) => {
+      await world.stop('c');
+      await add(world, 'a', 100);
+      await world.sleep(500);
+      await world.stop('b');
+      await add(world, 'a', 100);
+      await world.stop('a');
+      await deploy(world, edited, 'bc');
+      await world.sleep(5_000);
+      expect(await totalAt(world, 'c')).toBe(100);
+      const restart = deploy(world, edited, 'a');
+      const totals = new Set<number>();
+      for (const end = world.now + 3_000; world.now < end; await world.sleep(10)) totals.add(await totalAt(world, 'c'));
+      await restart;
+      expect([...totals]).toEqual([100, 200]);
+    });
+  });
+
+  it('corrects a large table after an edit that leaves its source text', async () => {
+    const { run, deploy } = group('abc', 'x'.repeat(1_500_000));
+    await run(withFee(0), async (world) => {
+      await world.stop('c');
+      await add(world, 'a', 100);
+      await deploy(world, withFee(10));
+      expect(await settledTotals(world, 'abc')).toEqual([100, 100, 100]);
+    });
+  });
 
   it('serves with a member down, although the others have both missed calls', async () => {
     const { run, deploy } = group('abc');

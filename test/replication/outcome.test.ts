@@ -6,6 +6,7 @@ import { defineProtocol, defineReplicated, protocol, replicated } from 'troupe/c
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { expect, it } from 'vitest';
+import { mainOf as processMainOf, simulate } from '../services/fixtures/simulated.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 
 type Any = any;
@@ -182,6 +183,22 @@ it.each(['a machine on raft', 'a table on raft', 'a table on broadcast', 'a caus
     expect(JSON.stringify(logs)).toContain('It has stopped');
   },
 );
+
+it('all members of a table on a broadcast stop if all differ, also in separate processes', async () => {
+  let draws = 0;
+  const table = replicated({ init: () => ({ total: 0 }), on: { draw: (state) => void (state.total = draws++) } });
+  const Group = defineReplicated({ url: `${import.meta.url}?${definitions++}` }, 'Group', table, 'broadcast');
+  const processes = [...'abc'];
+  await simulate(processes, processMainOf(Group as never, { processes }), async (world) => {
+    await allUp(world);
+    await world.call('a', ({ handle }) => handle.ask.draw());
+    await world.sleep(10_000);
+    for (const member of processes)
+      await expect(world.call(member, ({ handle }) => handle.ask.draw(undefined, { member }))).rejects.toMatchObject({
+        code: 'TROUPE_STATE_DIFFERS',
+      });
+  });
+});
 
 it('members that differ continue if no majority shows which is right', async () => {
   const { logs } = await simulateProcesses(

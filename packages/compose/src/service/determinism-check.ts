@@ -54,14 +54,14 @@ export class DeterminismCheck {
 
   /** Yields the time to wait, if it is not the end of a step. */
   *#check(position: number, indications: Parameters<typeof replayUpTo>[2]): Generator<number | void, void, void> {
-    const outlines = new Set<number>();
+    const states = new Set<number>();
     for (const pause of [0, PAUSE]) {
       yield pause;
       const replayed = yield* replayUpTo(position, this.#table, indications);
       if (typeof replayed === 'string') return;
-      outlines.add((yield* digestOf(replayed.state.data)).outline);
+      states.add((yield* digestOf(replayed.state.data)).values);
     }
-    this.hasFailed = outlines.size > 1;
+    this.hasFailed = states.size > 1;
   }
 
   #advance(work: Generator<number | void, void, void>): void {

@@ -6,18 +6,20 @@
  * `correct-members.ts` carries the state between them.
  *
  * A call is *missed* if it was made before the member's start, or under other source text. The text alone would not show
- * an edit to a helper or a constant.
+ * an edit to a helper or a constant. Every restart under load misses calls, so a large table holds its replies only if
+ * the text differs.
  */
 import type { Context } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { markFinal } from '@troupe/protocol/internal';
-import { clientHost, createError } from '@troupe/service-kit';
+import { type ClientHost, clientHost, createError } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import { type TableReply, write } from '../core/table/calls.ts';
 import { tableContext } from '../core/table/table-context.ts';
 import type { Delivered, HostedTable, TableLayer } from '../core/table/table-layer.ts';
 import { restoredTable, type StoredTable, scan, storedForm, writesOf } from '../core/table/table-state.ts';
+import { fitsIn } from '../core/table/values.ts';
 import { digestOf } from './table-digest.ts';
 
 type TableState = TableLayer['State'];
@@ -33,22 +35,37 @@ interface Copy {
   readonly replies: Map<number, TableReply>;
 }
 
-/** `isOwn` is set by the member's own process. `score` is that of the status on which the request rests. */
+/**
+ * `isOwn` is set by the member's own process. `current` lists members whose calls from before the start it has all run.
+ * A release with `next` lowers the score to that, if it is still `score`.
+ */
 export type MissedRequest =
   | { readonly kind: 'missed-status'; readonly isOwn: boolean }
   | { readonly kind: 'missed-begin' }
+  | { readonly kind: 'missed-current'; readonly current: readonly string[] }
   | { readonly kind: 'missed-copy'; readonly to: string; readonly offset: number }
   | { readonly kind: 'missed-offer'; readonly from: string; readonly copy: Uint8Array }
   | { readonly kind: 'missed-end'; readonly isSaved: boolean }
-  | { readonly kind: 'missed-release'; readonly score: number; readonly isSource: boolean };
+  | { readonly kind: 'missed-release'; readonly score: number; readonly next: number | undefined };
 
 export interface MissedReply {
   readonly score: number;
   readonly writes: number;
+  /** If so, it has more calls than `writes`. */
+  readonly isReplaying: boolean;
   readonly isHolding: boolean;
+  /** Whether a copy of the state takes only a moment. Only the member's own process learns it. */
+  readonly isSmall?: boolean;
   readonly isDone?: boolean;
   /** Empty while the state is being serialized, and absent if there will be no copy. */
   readonly page?: Uint8Array;
+}
+
+/** As it is stored. */
+export interface Missed {
+  readonly score: number;
+  /** The highest weight of the calls for which replies are held, or 0. */
+  readonly hold: number;
 }
 
 interface Attempt {
@@ -64,19 +81,22 @@ interface Attempt {
 /** A call under other source text outweighs any number of calls that were merely late. */
 const SCORE = { late: 1, edited: 2 ** 26 } as const;
 const PAGE_BYTES = 1 << 20;
+const SMALL_BYTES = 1 << 19;
+/** The time of a call says nothing if it is further in the future than this. @units milliseconds */
+const SKEW_MAX = 1_000;
 const TURN_MILLISECONDS = 5;
 /** A member of a restored system may have no process that corrects it. It holds replies this long. @units milliseconds */
 const UNATTENDED_HOLD = 3_000;
 
 export const missedName = (path: readonly string[]): string => ['missed', ...path].join('/');
 
-export function missedIn(store: Store | undefined, name: string): number {
+export function missedIn(store: Store | undefined, name: string): Missed {
   const bytes = store?.get(name);
-  return bytes === undefined ? 0 : (plainFromBytes(bytes) as number);
+  return bytes === undefined ? { score: 0, hold: 0 } : (plainFromBytes(bytes) as Missed);
 }
 
-export function writeMissed(store: Store | undefined, name: string, score: number): void {
-  store?.write({ values: { [name]: plainToBytes(score) } });
+export function writeMissed(store: Store | undefined, name: string, missed: Missed): void {
+  store?.write({ values: { [name]: plainToBytes(missed) } });
 }
 
 export const latestCalls = ({ replies }: TableState): Map<string, number> =>
@@ -106,6 +126,8 @@ export interface MissedSetup {
   readonly state: TableState;
   readonly store: OpenStore | undefined;
   readonly name: string;
+  /** Whether the member has run its next call before. The replay check covers such a call. */
+  isReplaying(): boolean;
   onReplaced(): void;
   /** Called when the score has fallen. */
   onConfirmed(): void;
@@ -116,41 +138,38 @@ export class MissedCalls {
   /** Weighs the missed calls that have produced the member's state. */
   score: number;
   readonly #setup: MissedSetup;
+  readonly #host: ClientHost;
   readonly #startedAt: number;
   /** The index of the last checkpoint. The broadcast ignores a second one with the same index. */
   #checkpointAt = 0;
   #attempt: Attempt | undefined;
   /** By the member that has asked. */
   readonly #copies = new Map<string, Generator<void, Uint8Array, void> | Uint8Array>();
-  #isHolding: boolean;
+  #hold: number;
   #holdsUntil: number;
-  /** The origins of late calls. Each starts one hold, because all its calls are late while its clock is behind. */
-  readonly #lateOrigins = new Set<string>();
+  /** The further calls of these origins start no hold. They are late only if a clock is wrong. */
+  readonly #current = new Set<string>();
 
   constructor(setup: MissedSetup) {
     const host = clientHost(setup.ctx);
     this.#setup = setup;
+    this.#host = host;
     this.#startedAt = Math.floor(host.wall());
     this.#holdsUntil = host.now() + UNATTENDED_HOLD;
-    this.score = missedIn(setup.store?.(), setup.name);
-    this.#isHolding = this.score > 0;
+    ({ score: this.score, hold: this.#hold } = missedIn(setup.store?.(), setup.name));
   }
 
   /** Whether replies must wait, because the state may be wrong. */
   get isHolding(): boolean {
-    return this.#isHolding && clientHost(this.#setup.ctx).now() < this.#holdsUntil;
+    return this.#hold > 0 && this.#host.now() < this.#holdsUntil;
   }
 
-  /** @param isReplay whether the member has run the call before. The replay check covers such a call. */
-  onCall(delivered: Delivered, isReplay: boolean): void {
-    const { from, time } = delivered;
+  onCall(delivered: Delivered): void {
     this.#attempt?.calls.push(delivered);
-    const weight = isReplay ? 0 : this.#weightOf(delivered);
+    const weight = this.#setup.isReplaying() ? 0 : this.#weightOf(delivered);
     if (weight === 0) return;
-    this.#setScore(this.score + weight);
-    if (time >= this.#startedAt || this.#lateOrigins.has(from)) return;
-    this.#lateOrigins.add(from);
-    this.#isHolding = true;
+    const holds = this.#isLate(delivered) && !this.#current.has(delivered.from);
+    this.#set(this.score + weight, Math.max(this.#hold, holds ? weight : 0));
   }
 
   /** A restart would fail in the same way. @throws TROUPE_STATE_DIFFERS if the member lacks a call's handler */
@@ -198,7 +217,9 @@ export class MissedCalls {
     const attempt = this.#attempt;
     switch (request.kind) {
       case 'missed-status':
-        if (request.isOwn) this.#holdsUntil = Number.POSITIVE_INFINITY;
+        return request.isOwn ? this.#ownStatus() : this.#status();
+      case 'missed-current':
+        for (const origin of request.current) this.#current.add(origin);
         return this.#status();
       case 'missed-begin':
         this.#attempt = { start: latestCalls(this.#setup.state), calls: [] };
@@ -215,8 +236,8 @@ export class MissedCalls {
         return { ...this.#status(), isDone: relief !== undefined };
       }
       case 'missed-release':
-        if (request.isSource && request.score === this.score) this.#confirm(0);
-        this.#isHolding = false;
+        if (request.next !== undefined && request.score === this.score) this.#confirm(request.next);
+        else this.#set(this.score, 0);
         return this.#status();
       default:
         return undefined;
@@ -224,23 +245,34 @@ export class MissedCalls {
   }
 
   #status(): MissedReply {
-    return { score: this.score, writes: writesOf(this.#setup.state), isHolding: this.#isHolding };
+    const { state, isReplaying } = this.#setup;
+    return { score: this.score, writes: writesOf(state), isReplaying: isReplaying(), isHolding: this.#hold > 0 };
   }
 
-  #weightOf({ time, source }: Delivered): number {
-    if (source !== undefined && source !== this.#setup.table.code) return SCORE.edited;
-    return time < this.#startedAt ? SCORE.late : 0;
+  #ownStatus(): MissedReply {
+    this.#holdsUntil = Number.POSITIVE_INFINITY;
+    const isSmall = this.score > 0 && fitsIn(this.#setup.state.data, SMALL_BYTES);
+    if (!isSmall && this.#hold === SCORE.late) this.#set(this.score, 0);
+    return { ...this.#status(), isSmall };
+  }
+
+  #weightOf(delivered: Delivered): number {
+    const { code } = this.#setup.table;
+    if ((delivered.source ?? code) !== code) return SCORE.edited;
+    return this.#isLate(delivered) ? SCORE.late : 0;
+  }
+
+  #isLate({ time }: Delivered): boolean {
+    return time < this.#startedAt || time > this.#host.wall() + SKEW_MAX;
   }
 
   #confirm(score: number): void {
-    this.#isHolding = false;
-    this.#setScore(score);
+    this.#set(score, 0);
     this.#setup.onConfirmed();
   }
 
   #page(to: string, offset: number): Pick<MissedReply, 'isDone' | 'page'> {
-    const { ctx, state } = this.#setup;
-    const host = clientHost(ctx);
+    const [{ state }, host] = [this.#setup, this.#host];
     const known = this.#copies.get(to);
     let copy = offset === 0 && known instanceof Uint8Array ? undefined : known;
     if (copy === undefined && offset > 0) return {};
@@ -261,11 +293,12 @@ export class MissedCalls {
     return { isDone, page };
   }
 
-  #setScore(score: number): void {
+  #set(score: number, hold: number): void {
     this.score = score;
+    this.#hold = hold;
     try {
       // It precedes the call's result and any checkpoint in the store, and becomes durable with them.
-      writeMissed(this.#setup.store?.(), this.#setup.name, score);
+      writeMissed(this.#setup.store?.(), this.#setup.name, { score, hold });
     } catch {
       // The core's next write meets the same failure, and reports it.
     }
