@@ -203,8 +203,7 @@ export abstract class ValueWriter {
     const { repeated } = this;
     if (repeated === undefined) return keys.length > SHAPE_KEYS_MAX ? undefined : this.shapes.find(site, keys);
     const shape = repeated.find(keys);
-    if (keys.length > 0) site.sampled(shape);
-    return shape;
+    return keys.length > 0 ? site.sampled(shape, this.depth === 0) : shape;
   }
 
   private writeRecord(value: object, shape: Shape<ShapeWriter>, at: number): number {
