@@ -1,59 +1,26 @@
 /** Without a total order, a member that runs missed calls with other code still ends with the outcome that they had. */
 import { currentDisk } from '@troupe/service-kit';
 import { durableCausal, durableFifo } from 'troupe/broadcast';
-import { defineReplicated, replicated } from 'troupe/compose';
 import { describe, expect, it } from 'vitest';
 import { sweep } from '../repetitions.ts';
-import { mainOf, simulate, until, use, type World } from '../services/fixtures/simulated.ts';
-import { allUp } from '../simulate.ts';
-
-type Any = any;
-type Handlers = Record<string, (state: Any, amount: number) => unknown>;
-
-const free: Handlers = { add: (state, amount) => (state.total += amount) };
-const rebuilt: Handlers = { add: (s, n) => (s.total += n) };
-const edited: Handlers = { add: (state, amount) => (state.total += amount - 10) };
-/** Every fee has the same source text. */
-const withFee = (fee: number): Handlers => ({ add: (state, amount) => (state.total += amount - fee) });
-
-let definitions = 0;
-
-const add = (world: World, member: string, amount: number): Promise<number> =>
-  world.call(member, ({ handle }) => handle.ask.add(amount, { member }));
-const totalAt = (world: World, member: string): Promise<number> =>
-  use(world, member, (handle) => handle.ask.total(undefined, { member }));
-
-async function settledTotals(world: World, members: string): Promise<number[]> {
-  await world.sleep(6_000);
-  for (const member of members) await until(world, member, 'isHealthy');
-  return await Promise.all([...members].map((member) => totalAt(world, member)));
-}
+import type { World } from '../services/fixtures/simulated.ts';
+import {
+  add,
+  edited,
+  free,
+  groupOn,
+  type Handlers,
+  rebuilt,
+  settledTotals,
+  totalAt,
+  withFee,
+} from './fixtures/unordered-bank.ts';
 
 describe.each([
   ['causal', durableCausal],
   ['FIFO', durableFifo],
 ])('a %s table', (_, broadcast) => {
-  function group(members: string, padding = '') {
-    const processes = [...members];
-    function main(on: Handlers, join = false) {
-      const reads = { total: ({ total }: Any) => total };
-      const table = replicated({ init: () => ({ total: 0, padding }), on, reads } as Any, broadcast() as Any);
-      const Bank = defineReplicated({ url: `${import.meta.url}?${definitions++}` }, 'Bank', table, 'broadcast');
-      return mainOf(Bank as never, { processes, storage: { directory: '/data', join } });
-    }
-    return {
-      main,
-      run: (on: Handlers, scenario: (world: World) => Promise<void>, seed = 0) =>
-        simulate(processes, main(on), (world) => allUp(world).then(() => scenario(world)), seed),
-      /** Stops all of these members cleanly, and then starts them with other code. */
-      async deploy(world: World, on: Handlers, names = members): Promise<void> {
-        await world.sleep(500);
-        for (const name of names) if (world.status(name) === 'up') await world.stop(name);
-        await Promise.all([...names].map((name) => world.upgrade(name, main(on))));
-        for (const name of names) await world.whenUp(name);
-      },
-    };
-  }
+  const group = (members: string, padding = '') => groupOn(broadcast, members, padding);
 
   it.each([
     { members: 'abc', down: 'c', how: 'stop', old: free, next: edited },
@@ -97,7 +64,7 @@ describe.each([
     'never answers from missed calls, under load and kills (seed %i)',
     async (seed) => {
       const [old, next] = seed % 2 === 0 ? [free, edited] : [withFee(0), withFee(10)];
-      const { run, deploy } = group('abc', 'x'.repeat(seed % 4 === 2 ? 1_500_000 : 0));
+      const { run, deploy } = group('abc', 'x'.repeat(seed % 4 >= 2 ? 1_500_000 : 0));
       async function scenario(world: World): Promise<void> {
         const missed = 1 + world.choose('missed calls', 30);
         await world.stop('c');
@@ -299,7 +266,7 @@ describe.each([
       await world.stop('c');
       await world.upgrade('c', async (setup) => {
         await currentDisk().remove('/data/c');
-        return await main(edited, true)(setup);
+        return await main(edited, { join: true })(setup);
       });
       expect(await settledTotals(world, 'abc')).toEqual([200, 200, 200]);
     });

@@ -4,17 +4,20 @@ import type { Cancel, Lifetime } from '@troupe/service-kit';
 import { SAVE } from '../core/handlers.ts';
 import { BARRIER } from '../core/table/table-layer.ts';
 import type { MissedReply, MissedRequest } from './missed-calls.ts';
+import { spansEdit } from './missed-record.ts';
 
 /** The interval between polls doubles from each start of a member, when missed calls are most likely. @units milliseconds */
 const POLL = { min: 20, max: 1_000 } as const;
 const STATUS = { timeout: 2_000 } as const;
 const TRANSFER = { timeout: 60_000 } as const;
-/** How long a member holds its replies for a peer that has not been found. @units milliseconds */
-const ABSENCE_MAX = 500;
+/** How long a member waits for a peer that has not been found, before it answers or rejects calls. @units milliseconds */
+const ABSENCE_MAX = { answer: 500, reject: 3_000 } as const;
 /** How long a round waits for the member to run the calls that its peers have. @units milliseconds */
 const CATCH_UP_MAX = 5_000;
-/** A state that cannot be stored never arrives, and its member must still serve. */
-const FAILURES_MAX = 5;
+/** After this many failed transfers, the source counts as absent. A state that cannot be stored never arrives. */
+const FAILURES_MAX = 25;
+/** A copy that does not arrive counts as this many failures. Other attempts have only lost a race with calls. */
+const NO_COPY_FAILURES = 5;
 
 type Status = MissedReply & { readonly id: string };
 /** `onChange` reports the start of any member. */
@@ -33,6 +36,8 @@ class Corrector {
   readonly #self: string;
   /** The scores in the last round, with the member's own first. */
   #scores: readonly number[] = [];
+  /** By member: its last known `editedAt`. */
+  readonly #edits = new Map<string, number>();
   #delay: number = POLL.min;
   #hold: { readonly since: number; failures: number } | undefined;
 
@@ -56,6 +61,7 @@ class Corrector {
       if (!own?.isHolding) this.#hold = undefined;
       else if (this.#hold === undefined) [this.#hold, this.#delay] = [{ since: this.#now, failures: 0 }, POLL.min];
       if (own?.score) await this.#round();
+      if (own?.needsCheckpoint) await this.#succeeds(SAVE);
       const delay = this.#delay;
       this.#delay = Math.min(2 * delay, POLL.max);
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -72,29 +78,47 @@ class Corrector {
   async #round(): Promise<void> {
     const others = [...this.#members.ids()].filter((id) => id !== this.#self);
     const peers = await this.#statuses(others);
+    const current = new Map(peers.map(({ id, nextCall }) => [id, nextCall]));
+    await this.#ask(this.#self, { kind: 'missed-current', current });
     const writes = Math.max(...peers.map((peer) => peer.writes));
     const own = await this.#caughtUp(writes);
     if (own === undefined) return;
-    const current = peers.filter((peer) => !peer.isReplaying && peer.writes <= own.writes).map(({ id }) => id);
-    await this.#ask(own.id, { kind: 'missed-current', current });
     const { score } = own;
     const [hold, previous] = [own.isHolding ? this.#hold : undefined, this.#scores];
     this.#scores = [own, ...peers].map((each) => each.score);
-    const [source] = peers
-      .filter((peer) => peer.score < score)
+    const isWrong = (member: Status): boolean => spansEdit(member, this.#edits.values());
+    const better = peers
+      .filter((peer) => !isWrong(peer) && (peer.score < score || isWrong(own)))
       .sort((a, b) => a.score - b.score || b.writes - a.writes);
-    if (source !== undefined) {
-      // While members with other code write, each correction would be out of date immediately.
-      if (hold === undefined) return previous[0] === score ? await this.#correct(own, source.id) : undefined;
-      if ((await this.#adopt(source.id)) || ++hold.failures < FAILURES_MAX) return;
-    }
+    const isReplaying = [own, ...peers].some((each) => each.isReplaying);
+    const source = better.find((peer) => !peer.isHolding && !peer.isReplaying && (peer.score === 0 || !isReplaying));
+    if (source === undefined ? isReplaying : await this.#follow(own, source, previous[0] === score)) return;
     // An absent member may have missed nothing.
-    const isComplete = peers.length === others.length;
-    if (!isComplete && (hold === undefined || this.#now < hold.since + ABSENCE_MAX)) return;
+    const absent = others.filter((id) => peers.every((peer) => peer.id !== id));
+    const isComplete = absent.length === 0;
+    const waited = this.#now - (hold?.since ?? 0);
+    if (isWrong(own) || (own.hasOtherText && !isComplete)) {
+      const problem = isWrong(own) ? editProblem(own.id, absent) : absenceProblem(own.id, absent);
+      if (waited >= ABSENCE_MAX.reject || (isComplete && better.length === 0))
+        await this.#ask(own.id, { kind: 'missed-reject', problem });
+      return;
+    }
+    // A better member that holds its replies decides first.
+    if (source === undefined && better.length > 0 && waited < ABSENCE_MAX.reject) return;
+    if (!isComplete && (hold === undefined || waited < ABSENCE_MAX.answer)) return;
     const isFirst = peers.every((peer) => peer.score > score || (peer.score === score && peer.id > own.id));
     const isSource = isComplete && isFirst && `${previous}` === `${this.#scores}`;
     if (isSource || hold !== undefined)
       await this.#ask(own.id, { kind: 'missed-release', score, next: isSource ? 0 : undefined });
+  }
+
+  /** Returns false if the source has failed too often. */
+  async #follow(own: Status, source: Status, isSteady: boolean): Promise<boolean> {
+    const hold = own.isHolding ? this.#hold : undefined;
+    if (hold !== undefined) hold.failures += await this.#adopt(source);
+    // While members with other code write, each correction would be out of date immediately.
+    else if (isSteady) await this.#correct(own, source);
+    return hold === undefined || hold.failures < FAILURES_MAX || !(await this.#status(own.id))?.isHolding;
   }
 
   /** Resolves when all have answered or failed, or one has missed nothing. A member of release 0.7 has no status. */
@@ -111,16 +135,16 @@ class Corrector {
   }
 
   /** Copying a large state delays both members' calls, so it is copied only if their samples differ. */
-  async #correct({ id, score, isSmall }: Status, from: string): Promise<void> {
-    if (isSmall) return void (await this.#adopt(from));
+  async #correct({ id, score, isSmall }: Status, source: Status): Promise<void> {
+    if (isSmall || source.score >= score) return void (await this.#adopt(source));
     const [own = [], theirs = []] = await Promise.all(
-      [id, from].map((member) => samplesOf(this.#lifetime.host, this.#members.find(member))),
+      [id, source.id].map((member) => samplesOf(this.#lifetime.host, this.#members.find(member))),
     );
     for (const { position, state, unordered } of own.toReversed()) {
       const other = theirs.find((each) => each.position === position);
       const next = other?.unordered?.missed ?? score;
       if (unordered?.missed !== score || next >= score) continue;
-      if (state !== other?.state) return void (await this.#adopt(from));
+      if (state !== other?.state) return void (await this.#adopt(source));
       return void (await this.#ask(id, { kind: 'missed-release', score, next }));
     }
   }
@@ -132,15 +156,21 @@ class Corrector {
     }
   }
 
-  async #adopt(from: string): Promise<boolean> {
+  /** Returns the number of failures to count. */
+  async #adopt({ id: from, span }: Status): Promise<number> {
     const self = this.#self;
     await this.#ask(self, { kind: 'missed-begin' });
     const copy = await this.#copyOf(from);
-    // The copy may have calls that are still in flight to this member. The barrier gives the checkpoint a new index.
-    const isReady = copy && (await this.#caughtUp(copy.writes)) && (await this.#succeeds(BARRIER));
-    if (isReady) await this.#ask(self, { kind: 'missed-offer', from, copy: copy.bytes });
-    const isSaved = isReady === true && (await this.#succeeds(SAVE));
-    return (await this.#ask(self, { kind: 'missed-end', isSaved }))?.isDone === true;
+    // The copy may have calls that are still in flight to this member.
+    const isReady = copy !== undefined && (await this.#caughtUp(copy.writes)) !== undefined;
+    if (isReady) {
+      // It gives the checkpoint a new index. If the log is full, the index is new already.
+      await this.#succeeds(BARRIER);
+      await this.#ask(self, { kind: 'missed-offer', from, span, copy: copy.bytes });
+    }
+    const isSaved = isReady && (await this.#succeeds(SAVE));
+    if ((await this.#ask(self, { kind: 'missed-end', isSaved }))?.isDone) return 0;
+    return copy === undefined ? NO_COPY_FAILURES : 1;
   }
 
   async #copyOf(from: string): Promise<{ readonly bytes: Uint8Array; readonly writes: number } | undefined> {
@@ -157,7 +187,10 @@ class Corrector {
 
   async #status(id: string): Promise<Status | undefined> {
     const reply = await this.#ask(id, { kind: 'missed-status', isOwn: id === this.#self }, STATUS);
-    return reply?.score === undefined ? undefined : { ...reply, id };
+    if (reply?.score === undefined) return undefined;
+    if (reply.editedAt === undefined) this.#edits.delete(id);
+    else this.#edits.set(id, reply.editedAt);
+    return { ...reply, id };
   }
 
   async #succeeds(handler: string): Promise<boolean> {
@@ -173,3 +206,9 @@ class Corrector {
     return askCheck<Reply, Request>(this.#lifetime.host, this.#members.find(id), request, options);
   }
 }
+
+const editProblem = (member: string, absent: readonly string[]): string =>
+  `The member ${member} has run calls that it had missed with edited code, and no member has their right outcome${absent.length > 0 ? `, unless ${absent.join(' or ')} has` : ''}. Nothing was lost. Start every member with the previous code, and stop them cleanly once they have caught up. To accept the new outcome, start one member once with storage.replayLog.`;
+
+const absenceProblem = (member: string, absent: readonly string[]): string =>
+  `The member ${member} has missed calls that were made with other code, and cannot compare its state with ${absent.join(' or ')}. Nothing was lost. Start the other members, or start this one with the previous code. To accept its own outcome, start it once with storage.replayLog.`;

@@ -2,132 +2,102 @@
  * A member of a table without a total order may run calls with other code than their origins did.
  *
  * Such members exchange only calls, and any member's state is valid for the calls that it contains. A member that has run
- * missed calls therefore takes the state of one that has not, if the two differ. Until then it holds its replies.
- * `correct-members.ts` carries the state between them.
- *
+ * missed calls therefore takes the state of one that has not, if the two differ. `correct-members.ts` carries the state.
  * A call is *missed* if it was made before the member's start, or under other source text. The text alone would not show
- * an edit to a helper or a constant. Every restart under load misses calls, so a large table holds its replies only if
- * the text differs.
+ * an edit to a helper or a constant.
+ *
+ * Until then the member *holds*: it delays its replies and takes no checkpoint, so that other code can still run the calls.
+ *
+ * If all members have missed calls, only their own logs can show an edit. A member therefore keeps its log at a stop while
+ * an absent peer lacks part of it, and reports at its next start whether the outcome has changed.
  */
 import type { Context } from '@troupe/actors';
-import { isTroupeError, type NodeId } from '@troupe/protocol';
+import { CoreProblems } from '@troupe/actors/internal';
+import { isTroupeError, type TroupeError } from '@troupe/protocol';
 import { markFinal } from '@troupe/protocol/internal';
 import { type ClientHost, clientHost, createError } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
-import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import { type TableReply, write } from '../core/table/calls.ts';
+import { plainFromBytes } from '@troupe/state-machine';
+import { handlerOf, write } from '../core/table/calls.ts';
 import { tableContext } from '../core/table/table-context.ts';
-import type { Delivered, HostedTable, TableLayer } from '../core/table/table-layer.ts';
-import { restoredTable, type StoredTable, scan, storedForm, writesOf } from '../core/table/table-state.ts';
+import { type Delivered, type HostedTable, seedOf, type TableLayer } from '../core/table/table-layer.ts';
+import { restoredTable, writesOf } from '../core/table/table-state.ts';
 import { fitsIn } from '../core/table/values.ts';
-import { digestOf } from './table-digest.ts';
-
-type TableState = TableLayer['State'];
-type Store = NonNullable<ReturnType<OpenStore>>;
-/** The sequence number of a state's latest call from each origin. */
-type Latest = ReadonlyMap<string, number>;
-
-interface Copy {
-  readonly stored: StoredTable;
-  readonly latest: Latest;
-  readonly score: number;
-  /** The replies to the receiver's own calls. */
-  readonly replies: Map<number, TableReply>;
-}
+import { type Doubt, type Missed, missedIn, writeMissed } from './missed-record.ts';
+import { type Copy, callsAfter, type Latest, latestCalls, type Page, StateCopies } from './state-copies.ts';
+import { areEqual } from './table-digest.ts';
 
 /**
- * `isOwn` is set by the member's own process. `current` lists members whose calls from before the start it has all run.
- * A release with `next` lowers the score to that, if it is still `score`.
+ * `isOwn` is set by the member's own process. A release with `next` lowers the score to that, if it is still `score`.
  */
 export type MissedRequest =
   | { readonly kind: 'missed-status'; readonly isOwn: boolean }
   | { readonly kind: 'missed-begin' }
-  | { readonly kind: 'missed-current'; readonly current: readonly string[] }
+  | { readonly kind: 'missed-current'; readonly current: ReadonlyMap<string, NextCall> }
   | { readonly kind: 'missed-copy'; readonly to: string; readonly offset: number }
-  | { readonly kind: 'missed-offer'; readonly from: string; readonly copy: Uint8Array }
+  | ({ readonly kind: 'missed-offer' } & Offer)
   | { readonly kind: 'missed-end'; readonly isSaved: boolean }
+  | { readonly kind: 'missed-reject'; readonly problem: string }
   | { readonly kind: 'missed-release'; readonly score: number; readonly next: number | undefined };
 
-export interface MissedReply {
-  readonly score: number;
-  readonly writes: number;
-  /** If so, it has more calls than `writes`. */
-  readonly isReplaying: boolean;
-  readonly isHolding: boolean;
-  /** Whether a copy of the state takes only a moment. Only the member's own process learns it. */
-  readonly isSmall?: boolean;
-  readonly isDone?: boolean;
-  /** Empty while the state is being serialized, and absent if there will be no copy. */
-  readonly page?: Uint8Array;
+/** Identifies the calls that a running member has yet to make. */
+type NextCall = readonly [nonce: number, sequence: number];
+
+/** `span` is the one for which the source was chosen. */
+interface Offer extends Pick<Doubt, 'span'> {
+  readonly from: string;
+  readonly copy: Uint8Array;
 }
 
-/** As it is stored. */
-export interface Missed {
-  readonly score: number;
-  /** The highest weight of the calls for which replies are held, or 0. */
-  readonly hold: number;
+export interface MissedReply extends Doubt, Pick<Missed, 'editedAt'>, Page {
+  readonly writes: number;
+  readonly nextCall: NextCall;
+  /** If so, it has more calls than `writes`, and may yet find an edit. */
+  readonly isReplaying: boolean;
+  readonly isHolding: boolean;
+  /** Whether it holds for calls under other source text, and its own log does not show that they keep their outcome. */
+  readonly hasOtherText: boolean;
+  readonly needsCheckpoint: boolean;
+  /** Whether a copy of the state takes only a moment. Only the member's own process learns it. */
+  readonly isSmall?: boolean;
+}
+
+interface Hold {
+  hasOtherText: boolean;
+  /** Set while calls are rejected. */
+  problem?: string;
 }
 
 interface Attempt {
   /** The latest calls when the attempt began. */
   readonly start: Latest;
   /** The calls since then, which the other member's state may lack. */
-  readonly calls: Delivered[];
-  offer?: { from: string; copy: Uint8Array };
-  /** Set once the member has the offered state: what that takes off its score. */
-  relief?: number;
+  readonly calls: (Delivered & { readonly weight: number; readonly holds: boolean })[];
+  offer?: Offer | undefined;
+  /** Set once the member has the offered state: its doubt, how many of `calls` it has, and whether it had it before. */
+  taken?: { readonly doubt: Doubt; readonly count: number; readonly isEqual: boolean };
 }
 
 /** A call under other source text outweighs any number of calls that were merely late. */
 const SCORE = { late: 1, edited: 2 ** 26 } as const;
-const PAGE_BYTES = 1 << 20;
 const SMALL_BYTES = 1 << 19;
 /** The time of a call says nothing if it is further in the future than this. @units milliseconds */
 const SKEW_MAX = 1_000;
-const TURN_MILLISECONDS = 5;
 /** A member of a restored system may have no process that corrects it. It holds replies this long. @units milliseconds */
 const UNATTENDED_HOLD = 3_000;
-
-export const missedName = (path: readonly string[]): string => ['missed', ...path].join('/');
-
-export function missedIn(store: Store | undefined, name: string): Missed {
-  const bytes = store?.get(name);
-  return bytes === undefined ? { score: 0, hold: 0 } : (plainFromBytes(bytes) as Missed);
-}
-
-export function writeMissed(store: Store | undefined, name: string, missed: Missed): void {
-  store?.write({ values: { [name]: plainToBytes(missed) } });
-}
-
-export const latestCalls = ({ replies }: TableState): Map<string, number> =>
-  new Map(Array.from(replies, ([origin, kept]) => [origin, [...kept.keys()].at(-1) ?? -1]));
-
-/**
- * Returns the calls that follow `theirs`, or undefined if it is before `start` or after `calls` for any origin. Sequence
- * numbers start again when an origin restarts, so a higher one does not mean a later call.
- */
-export function callsAfter<Call extends Pick<Delivered, 'from' | 'sequence'>>(
-  theirs: Latest,
-  start: Latest,
-  calls: readonly Call[],
-): Call[] | undefined {
-  const behind = new Set([...theirs.keys(), ...start.keys()].filter((from) => theirs.get(from) !== start.get(from)));
-  const after: Call[] = [];
-  for (const call of calls) {
-    if (!behind.has(call.from)) after.push(call);
-    else if (call.sequence === theirs.get(call.from)) behind.delete(call.from);
-  }
-  return behind.size === 0 ? after : undefined;
-}
 
 export interface MissedSetup {
   readonly ctx: Context;
   readonly table: HostedTable;
-  readonly state: TableState;
+  readonly state: TableLayer['State'];
   readonly store: OpenStore | undefined;
   readonly name: string;
   /** Whether the member has run its next call before. The replay check covers such a call. */
   isReplaying(): boolean;
+  /** Whether the log holds data that a snapshot omits. */
+  needsLog(): boolean;
+  /** Called before the first call of a hold. */
+  onHeld(): void;
   onReplaced(): void;
   /** Called when the score has fallen. */
   onConfirmed(): void;
@@ -135,20 +105,25 @@ export interface MissedSetup {
 
 /** The member's side. */
 export class MissedCalls {
-  /** Weighs the missed calls that have produced the member's state. */
-  score: number;
   readonly #setup: MissedSetup;
   readonly #host: ClientHost;
   readonly #startedAt: number;
+  readonly #copies: StateCopies;
+  readonly #problems: CoreProblems;
+  #stored: Missed;
+  #doubt: Doubt;
+  #hold: Hold | undefined;
+  #holdsUntil: number;
+  #attempt: Attempt | undefined;
+  /** By origin: the calls that were made after the start. They start no hold, because only a wrong clock makes them late. */
+  readonly #current = new Map<string, NextCall>();
+  /** The source texts and handlers of the calls that the replay has checked. */
+  readonly #reproduced = new Set<string>();
   /** The index of the last checkpoint. The broadcast ignores a second one with the same index. */
   #checkpointAt = 0;
-  #attempt: Attempt | undefined;
-  /** By the member that has asked. */
-  readonly #copies = new Map<string, Generator<void, Uint8Array, void> | Uint8Array>();
-  #hold: number;
-  #holdsUntil: number;
-  /** The further calls of these origins start no hold. They are late only if a clock is wrong. */
-  readonly #current = new Set<string>();
+  #hasPostponedCheckpoint = false;
+  /** The log up to this position was run by the code before an edit. */
+  #editPosition = Number.POSITIVE_INFINITY;
 
   constructor(setup: MissedSetup) {
     const host = clientHost(setup.ctx);
@@ -156,28 +131,80 @@ export class MissedCalls {
     this.#host = host;
     this.#startedAt = Math.floor(host.wall());
     this.#holdsUntil = host.now() + UNATTENDED_HOLD;
-    ({ score: this.score, hold: this.#hold } = missedIn(setup.store?.(), setup.name));
+    this.#copies = new StateCopies(host, setup.state);
+    this.#problems = new CoreProblems(setup.ctx);
+    this.#stored = missedIn(setup.store?.(), setup.name);
+    this.#doubt = { score: this.#stored.score, span: setup.store?.replaysLog ? undefined : this.#stored.span };
+  }
+
+  get score(): number {
+    return this.#doubt.score;
   }
 
   /** Whether replies must wait, because the state may be wrong. */
   get isHolding(): boolean {
-    return this.#hold > 0 && this.#host.now() < this.#holdsUntil;
+    return this.#hold !== undefined && this.#host.now() < this.#holdsUntil;
+  }
+
+  /** The error for all calls, while no member can confirm the state. */
+  get rejection(): TroupeError | undefined {
+    const problem = this.#hold?.problem;
+    return problem === undefined ? undefined : createError('TROUPE_STATE_DIFFERS', problem, { member: this.#member });
+  }
+
+  /** The time to store with a log that a stop keeps, or undefined if no single code can reproduce that log. */
+  get stopTime(): number | undefined {
+    if (this.#isLogMixed) return undefined;
+    return Number.isFinite(this.#editPosition) ? this.#stored.editedAt : Math.floor(this.#host.wall());
   }
 
   onCall(delivered: Delivered): void {
-    this.#attempt?.calls.push(delivered);
-    const weight = this.#setup.isReplaying() ? 0 : this.#weightOf(delivered);
+    const { table, state, store, isReplaying, onHeld } = this.#setup;
+    const { source = table.code, time, call } = delivered;
+    const text = source === table.code ? undefined : `${source} ${handlerOf(call)}`;
+    const isReplayed = isReplaying();
+    if (isReplayed && text !== undefined) this.#reproduced.add(text);
+    const isLate = !isReplayed && (time < this.#startedAt || time > this.#host.wall() + SKEW_MAX);
+    const weight = text !== undefined && !isReplayed ? SCORE.edited : isLate ? SCORE.late : 0;
+    const holds = isLate && !this.#isCurrent(delivered);
+    this.#attempt?.calls.push({ ...delivered, weight, holds });
     if (weight === 0) return;
-    const holds = this.#isLate(delivered) && !this.#current.has(delivered.from);
-    this.#set(this.score + weight, Math.max(this.#hold, holds ? weight : 0));
+    let { span } = this.#doubt;
+    if (holds && this.#hold === undefined) {
+      this.#beginHold(writesOf(state));
+      onHeld();
+      span = undefined;
+    }
+    if (holds && this.#hold !== undefined && !store?.replaysLog) {
+      this.#hold.hasOtherText ||= text !== undefined && !this.#reproduced.has(text);
+      span = [Math.min(time, span?.[0] ?? time), Math.floor(this.#host.wall())];
+    }
+    this.#doubt = { score: this.score + weight, span };
+    if (this.#hold === undefined) this.#write(undefined);
+  }
+
+  /**
+   * Called when the replay has reached a stop that kept the log, and the state is that of the stop.
+   *
+   * @param stopTime set if a peer lacked calls at that stop
+   * @param isEdited whether the replay had given another state
+   */
+  onSettled(stopTime: number | undefined, isEdited: boolean): void {
+    const { score, span, editedAt } = this.#stored;
+    if (stopTime !== undefined && isEdited) this.#editPosition = writesOf(this.#setup.state);
+    if (isEdited) this.#reproduced.clear();
+    if (stopTime !== undefined && (isEdited || stopTime === editedAt))
+      this.#stored = { ...this.#stored, editedAt: isEdited ? stopTime : undefined };
+    // A rebuilt store has no results to show that its calls are replayed.
+    this.#release(this.#hold === undefined ? this.#doubt : { score, span });
   }
 
   /** A restart would fail in the same way. @throws TROUPE_STATE_DIFFERS if the member lacks a call's handler */
   onFailed(error: unknown): void {
     if (!isTroupeError(error, 'TROUPE_UNKNOWN_HANDLER')) return;
-    const { log, name: member } = this.#setup.ctx;
+    const member = this.#member;
     const message = `The member ${member} cannot run a call of its group, and has stopped. ${error.message} Nothing was lost. Start it with the code that made the call, and stop it cleanly once it has caught up.`;
-    log.error({ member, problem: message }, 'a member stops, because it lacks a handler');
+    this.#setup.ctx.log.error({ member, problem: message }, 'a member stops, because it lacks a handler');
     throw markFinal(createError('TROUPE_STATE_DIFFERS', message, { member }, error));
   }
 
@@ -185,128 +212,156 @@ export class MissedCalls {
     this.#checkpointAt = this.#setup.state.index ?? 0;
   }
 
-  /** Replaces the state with the offered one. A checkpoint must follow before the next call, or a replay would differ. */
-  *beforeCheckpoint(): Generator<void, void, void> {
-    const { ctx, table, state, onReplaced } = this.#setup;
+  /** Takes an offered state, and returns whether the checkpoint follows. After a replacement, a replay would differ. */
+  *beforeCheckpoint(isPeriodic: boolean): Generator<void, boolean, void> {
     const attempt = this.#attempt;
-    if (attempt?.offer === undefined || attempt.relief !== undefined || (state.index ?? 0) <= this.#checkpointAt)
-      return;
-    const { stored, latest, score, replies } = plainFromBytes(attempt.offer.copy) as Copy;
-    const lacking = callsAfter(latest, attempt.start, attempt.calls);
-    if (score >= this.score || lacking === undefined || writesOf(stored) + lacking.length !== writesOf(state)) return;
-    const next = yield* restoredTable(stored);
-    for (const { from, sequence, call, time, seed } of lacking) {
-      const reply = write(table, next, call, tableContext(time, seed), true);
-      if (from === state.self) replies.set(sequence, reply);
-      yield;
+    const offer = isPeriodic ? undefined : attempt?.offer;
+    if (attempt !== undefined && offer !== undefined) {
+      attempt.offer = undefined;
+      if (!(yield* this.#take(attempt, offer))) return false;
+    } else if (this.isHolding) {
+      this.#hasPostponedCheckpoint ||= isPeriodic;
+      return false;
     }
-    const isEqual = (yield* digestOf(next.data)).values === (yield* digestOf(state.data)).values;
-    attempt.relief = this.score - lacking.reduce((sum, call) => sum + this.#weightOf(call), score);
-    if (isEqual) return;
-    state.data = next.data;
-    const own = state.replies.get(state.self);
-    for (const [sequence, reply] of replies) if (own?.has(sequence)) own.set(sequence, reply);
-    onReplaced();
-    ctx.log.warn(
-      { member: ctx.name, from: attempt.offer.from },
-      'a member differed after it ran calls that it had missed, so it continues from the state of another member',
-    );
+    this.#hasPostponedCheckpoint = false;
+    this.#editPosition = Number.POSITIVE_INFINITY;
+    return true;
   }
 
   answer(request: MissedRequest): MissedReply | undefined {
     const attempt = this.#attempt;
     switch (request.kind) {
       case 'missed-status':
-        return request.isOwn ? this.#ownStatus() : this.#status();
+        if (!request.isOwn) return this.#status();
+        this.#holdsUntil = Number.POSITIVE_INFINITY;
+        return { ...this.#status(), isSmall: this.#isSmall };
       case 'missed-current':
-        for (const origin of request.current) this.#current.add(origin);
+        for (const [origin, next] of request.current)
+          if (this.#current.get(origin)?.[0] !== next[0]) this.#current.set(origin, next);
         return this.#status();
       case 'missed-begin':
         this.#attempt = { start: latestCalls(this.#setup.state), calls: [] };
         return this.#status();
       case 'missed-copy':
-        return { ...this.#status(), ...this.#page(request.to, request.offset) };
+        return { ...this.#status(), ...this.#copies.page(request.to, request.offset, this.#doubt) };
       case 'missed-offer':
         if (attempt !== undefined) attempt.offer = request;
         return this.#status();
       case 'missed-end': {
         this.#attempt = undefined;
-        const relief = request.isSaved ? attempt?.relief : undefined;
-        if (relief !== undefined) this.#confirm(this.score - relief);
-        return { ...this.#status(), isDone: relief !== undefined };
+        const isDone = attempt !== undefined && this.#finish(attempt, request.isSaved);
+        return { ...this.#status(), isDone };
       }
+      case 'missed-reject':
+        (this.#hold ?? this.#beginHold(undefined)).problem = request.problem;
+        this.#problems.report(this.#setup.name, request.problem);
+        return this.#status();
       case 'missed-release':
-        if (request.next !== undefined && request.score === this.score) this.#confirm(request.next);
-        else this.#set(this.score, 0);
+        if (request.next !== undefined && request.score === this.score) this.#confirm({ score: request.next });
+        else this.#release(this.#doubt);
         return this.#status();
       default:
         return undefined;
     }
   }
 
+  stop(): void {
+    this.#problems.clear();
+  }
+
+  get #member(): string | undefined {
+    return this.#setup.ctx.name;
+  }
+
+  get #isLogMixed(): boolean {
+    return writesOf(this.#setup.state) > this.#editPosition;
+  }
+
+  get #isSmall(): boolean {
+    return this.score > 0 && this.#hold === undefined && fitsIn(this.#setup.state.data, SMALL_BYTES);
+  }
+
+  #isCurrent({ from, sequence, seed }: Delivered): boolean {
+    const [nonce, first] = this.#current.get(from) ?? [0, Number.POSITIVE_INFINITY];
+    return sequence >= first && seed === seedOf(from, nonce, sequence);
+  }
+
   #status(): MissedReply {
-    const { state, isReplaying } = this.#setup;
-    return { score: this.score, writes: writesOf(state), isReplaying: isReplaying(), isHolding: this.#hold > 0 };
+    const { state, isReplaying, needsLog } = this.#setup;
+    const isDue = this.#hasPostponedCheckpoint || (this.#isLogMixed && !needsLog());
+    return {
+      ...this.#doubt,
+      editedAt: this.#stored.editedAt,
+      writes: writesOf(state),
+      nextCall: [state.nonce ?? 0, state.next],
+      isReplaying: isReplaying(),
+      isHolding: this.#hold !== undefined,
+      hasOtherText: this.#hold?.hasOtherText === true,
+      needsCheckpoint: isDue && this.#hold === undefined && !isReplaying(),
+    };
   }
 
-  #ownStatus(): MissedReply {
-    this.#holdsUntil = Number.POSITIVE_INFINITY;
-    const isSmall = this.score > 0 && fitsIn(this.#setup.state.data, SMALL_BYTES);
-    if (!isSmall && this.#hold === SCORE.late) this.#set(this.score, 0);
-    return { ...this.#status(), isSmall };
+  /** Returns whether it has replaced the state. */
+  *#take(attempt: Attempt, offer: Offer): Generator<void, boolean, void> {
+    const { ctx, table, state, onReplaced } = this.#setup;
+    const { stored, latest, doubt, replies } = plainFromBytes(offer.copy) as Copy;
+    const lacking = callsAfter(latest, attempt.start, attempt.calls);
+    if (`${doubt.span}` !== `${offer.span}` || lacking === undefined || lacking.some(({ holds }) => holds))
+      return false;
+    if (writesOf(stored) + lacking.length !== writesOf(state)) return false;
+    const next = yield* restoredTable(stored);
+    for (const { from, sequence, call, time, seed } of lacking) {
+      const reply = write(table, next, call, tableContext(time, seed), true);
+      if (from === state.self) replies.set(sequence, reply);
+      yield;
+    }
+    const isEqual = yield* areEqual(next.data, state.data);
+    if (!isEqual && (state.index ?? 0) <= this.#checkpointAt) return false;
+    const score = lacking.reduce((sum, { weight }) => sum + weight, doubt.score);
+    attempt.taken = { doubt: { ...doubt, score }, count: attempt.calls.length, isEqual };
+    if (isEqual) return false;
+    state.data = next.data;
+    const own = state.replies.get(state.self);
+    for (const [sequence, reply] of replies) if (own?.has(sequence)) own.set(sequence, reply);
+    onReplaced();
+    ctx.log.warn(
+      { member: ctx.name, from: offer.from },
+      'a member differed after it ran calls that it had missed, so it continues from the state of another member',
+    );
+    return true;
   }
 
-  #weightOf(delivered: Delivered): number {
-    const { code } = this.#setup.table;
-    if ((delivered.source ?? code) !== code) return SCORE.edited;
-    return this.#isLate(delivered) ? SCORE.late : 0;
+  #finish({ taken, calls }: Attempt, isSaved: boolean): boolean {
+    const later = calls.slice(taken?.count);
+    if (taken === undefined || !(taken.isEqual || isSaved) || later.some(({ holds }) => holds)) return false;
+    this.#confirm({ ...taken.doubt, score: later.reduce((sum, { weight }) => sum + weight, taken.doubt.score) });
+    return true;
   }
 
-  #isLate({ time }: Delivered): boolean {
-    return time < this.#startedAt || time > this.#host.wall() + SKEW_MAX;
+  #beginHold(position: number | undefined): Hold {
+    this.#write(position);
+    return (this.#hold = { hasOtherText: false });
   }
 
-  #confirm(score: number): void {
-    this.#set(score, 0);
+  #confirm(doubt: Doubt): void {
+    this.#release(doubt);
     this.#setup.onConfirmed();
   }
 
-  #page(to: string, offset: number): Pick<MissedReply, 'isDone' | 'page'> {
-    const [{ state }, host] = [this.#setup, this.#host];
-    const known = this.#copies.get(to);
-    let copy = offset === 0 && known instanceof Uint8Array ? undefined : known;
-    if (copy === undefined && offset > 0) return {};
-    copy ??= scan(state, copyOf(state, this.score, to as NodeId));
-    this.#copies.delete(to);
-    for (const end = host.now() + TURN_MILLISECONDS; !(copy instanceof Uint8Array) && host.now() < end; ) {
-      try {
-        const step: IteratorResult<void, Uint8Array> = copy.next();
-        if (step.done) copy = step.value;
-      } catch {
-        // The samples report a state that cannot be stored.
-        return {};
-      }
-    }
-    const page = copy instanceof Uint8Array ? copy.subarray(offset, offset + PAGE_BYTES) : new Uint8Array();
-    const isDone = copy instanceof Uint8Array && offset + PAGE_BYTES >= copy.length;
-    if (!isDone) this.#copies.set(to, copy);
-    return { isDone, page };
+  #release(doubt: Doubt): void {
+    this.#doubt = doubt;
+    this.#hold = undefined;
+    this.#problems.clear();
+    this.#write(undefined);
   }
 
-  #set(score: number, hold: number): void {
-    this.score = score;
-    this.#hold = hold;
+  #write(heldAt: number | undefined): void {
+    this.#stored = { ...this.#doubt, heldAt, editedAt: this.#stored.editedAt };
     try {
       // It precedes the call's result and any checkpoint in the store, and becomes durable with them.
-      writeMissed(this.#setup.store?.(), this.#setup.name, { score, hold });
+      writeMissed(this.#setup.store?.(), this.#setup.name, this.#stored);
     } catch {
       // The core's next write meets the same failure, and reports it.
     }
   }
-}
-
-function* copyOf(state: TableState, score: number, to: NodeId): Generator<void, Uint8Array, void> {
-  const stored = yield* storedForm(state);
-  const replies = new Map(state.replies.get(to));
-  return plainToBytes({ stored, latest: latestCalls(state), score, replies } satisfies Copy);
 }

@@ -21,6 +21,7 @@ import {
   TroupeError,
 } from '@troupe/protocol';
 import { drawNonce, needsNoCopies } from '@troupe/protocol/internal';
+import { plainFromBytes } from '@troupe/state-machine';
 import { isSequence, sortedGroup } from '../group.ts';
 import {
   admit,
@@ -416,6 +417,16 @@ function dropStable(state: LoggedState): void {
   let index = log.base;
   while (index < last && includes(state, stable, log.entries[index - log.base] as Entry)) index++;
   compact(log, index);
+}
+
+/** @internal Returns the messages that a member other than those in `except` may lack. It finds none in another core's state. */
+export function lackedMessages(broadcast: unknown, except: readonly string[]): IteratorObject<unknown> {
+  const state = broadcast as LoggedState;
+  const peers = state?.early === undefined ? [] : [...state.peers].filter(([id]) => !except.includes(id));
+  return (peers.length === 0 ? [] : state.log.entries)
+    .values()
+    .filter((entry) => peers.some(([, { stored }]) => !includes(state, stored, entry)))
+    .map(({ data }) => plainFromBytes(data));
 }
 
 function stableCounts({ stored, peers }: LoggedState): Vector {

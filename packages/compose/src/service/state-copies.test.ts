@@ -1,6 +1,6 @@
 import type { NodeId } from '@troupe/protocol';
 import { expect, it } from 'vitest';
-import { callsAfter } from './missed-calls.ts';
+import { callsAfter } from './state-copies.ts';
 
 const latest = (sequences: Record<string, number>) => new Map(Object.entries(sequences));
 const call = (from: string, sequence: number) => ({ from: from as NodeId, sequence });
