@@ -24,18 +24,17 @@ const UNLISTED = defineTopic<Item>('unlisted');
 
 const Feed = defineEntity(import.meta, 'Feed', {
   init: () => ({ sent: 0, touches: 0 }),
+  readOnly: ['heavyRead', 'progress'],
   on: {
     burst(state, count: number, ctx) {
       for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
     },
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
-    tinyUnlessFull(state, _none: undefined, ctx) {
-      try {
-        ctx.publish(ITEMS, [ctx.key, state.sent, '']);
-        state.sent++;
-      } catch {}
-    },
+    heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
+    confirm: (state, _none: undefined, ctx) => ctx.publish(ITEMS, ['confirmed', state.touches++, '']),
+    relay: (_state, key: string, ctx): Promise<number> => ctx.entity(Feed, key).ask.touch(undefined, LONG),
+    progress: (state) => state.sent,
     other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
     fail(_state, _none: undefined, ctx) {
       ctx.publish(ITEMS, [ctx.key, -1, '']);
@@ -57,15 +56,26 @@ const ActorFeed = defineActor(import.meta, 'ActorFeed', {
     burst(state, count: number, ctx) {
       for (let n = 0; n < count; n++) ctx.publish(ITEMS, [state.key, state.sent++, PADDING]);
     },
+    heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [state.key, state.sent++, HEAVY]),
     touch: () => 0,
+  },
+});
+
+const Relay = defineActor(import.meta, 'Relay', {
+  init: () => ({}),
+  on: {
+    relay: (_state, key: string, ctx) => ctx.entity(Feed, key).ask.touch(undefined, LONG),
+    async poll(_state, key: string, ctx) {
+      for (;;) await outcomeOf(ctx.entity(Feed, key).ask.touch(undefined, { timeout: 700 }));
+    },
   },
 });
 
 interface Habits {
   /** How long it takes for each item. */
   readonly delay?: number;
-  /** Whether it asks the publisher of each item. */
-  readonly asks?: 'entity' | 'actor' | undefined;
+  /** Whether it asks the publisher of each item, and how. */
+  readonly asks?: 'entity' | 'actor' | 'publishing' | 'through an actor' | 'through an entity' | undefined;
   /** Whether it awaits `room()` on the publisher of each item. */
   readonly awaitsRoom?: boolean;
   /** Whether it asks entity 'y' to publish an item for each item of 'x'. */
@@ -82,7 +92,14 @@ const Reader = defineActor(import.meta, 'Reader', {
       if (awaitsRoom) await ctx.entity(Feed, key).room();
       if (confirms && key === 'x') await ctx.entity(Feed, 'y').ask.tiny();
       if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
+      if (asks === 'publishing' && key === 'x') await ctx.entity(Feed, key).ask.confirm(undefined, LONG);
+      if (asks === 'through an entity') await ctx.entity(Feed, 'relay').ask.relay(key, LONG);
+      if (asks === 'through an actor') await (await ctx.whereis<RefOf<typeof Relay>>('relay'))?.ask.relay(key, LONG);
       if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
+    },
+    flood(_state, touches: number, ctx) {
+      for (let n = 0; n < 150; n++) ctx.entity(Feed, 'x').tell.heavy();
+      for (let n = 0; n < touches; n++) ctx.entity(Feed, 'x').tell.touch();
     },
     stall: (_state, delay: number, ctx) => ctx.sleep(delay),
     taken: (state) => state.taken,
@@ -99,6 +116,7 @@ interface Cast extends Habits {
 interface Stage {
   readonly system: System;
   readonly sleep: (delay: number) => Promise<void>;
+  readonly stopB: () => Promise<unknown>;
   readonly readers: readonly [ReaderRef, ...ReaderRef[]];
 }
 
@@ -109,7 +127,7 @@ async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise
     const role = name === 'a' ? 'host' : 'client';
     const cluster = nats({ servers: 'nats.invalid', name: 'test', process: name, role });
     const nodes = name === 'a' && host === 'main' ? 'inline' : ['n1'];
-    const system = await createSystem({ nodes, definitions: [Reader, ITEMS, OTHER], cluster });
+    const system = await createSystem({ nodes, definitions: [Reader, Relay, ITEMS, OTHER], cluster });
     await startEntities(system, { entities: [Feed], storage });
     return { system, sleep };
   };
@@ -125,12 +143,13 @@ async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise
         async ({ system }) => void (await (await system.spawn(Reader, habits, options)).ask.taken()),
       );
     }
+    const stopB = () => world.call('b', ({ system }) => system[Symbol.asyncDispose](), LONG);
     result = await world.call(
       'a',
       async ({ system, sleep }) => {
         const readers = await Promise.all(cast.map(async (_, id) => (await system.find(`${id}`))[0]));
         expect(await system.entity(Feed, 'x').ask.where()).toContain(host);
-        return await scenario({ system, sleep, readers: readers as never });
+        return await scenario({ system, sleep, stopB, readers: readers as never });
       },
       LONG,
     );
@@ -158,6 +177,8 @@ it.each(upTo(repetitions(10)))('subscribers receive from an entity what an actor
     stall: draw(3_000),
   }));
   const bursts = upTo(8).map(() => [draw(2) === 0 ? 'x' : 'y', 5 + draw(30), draw(3), draw(100)] as const);
+  // These tells exceed the limit of the buffer.
+  const flood = upTo(90 + draw(40)).map(() => (draw(4) === 0 ? 'y' : 'x'));
   const outcomeFor = (publisher: 'entity' | 'actor') =>
     run(
       plans.map(({ isAsking, stall: _, ...cast }) => ({ ...cast, asks: isAsking ? publisher : undefined })),
@@ -174,13 +195,15 @@ it.each(upTo(repetitions(10)))('subscribers receive from an entity what an actor
           if (publisher === 'entity') await entity.ask.fail().catch(() => {});
           await sleep(pause);
         }
+        await Promise.all(readers.map((reader) => reader.room().then(() => reader.tell.stall(2_000))));
+        for (const key of flood) (publisher === 'entity' ? system.entity(Feed, key) : actors[key]).tell.heavy();
         await sleep(120_000);
         return await Promise.all(readers.map(takenBy));
       },
       host,
     );
   const expected = await outcomeFor('actor');
-  const total = bursts.reduce((sum, [, count]) => sum + count, 0);
+  const total = bursts.reduce((sum, [, count]) => sum + count, flood.length);
   for (const taken of expected) expect(Object.values(taken).flat()).toHaveLength(total);
   expect(await outcomeFor('entity')).toEqual(expected);
 });
@@ -228,7 +251,7 @@ describe.each([
     expect(retries).toBeGreaterThan(0);
   });
 
-  it('that is stuck fails the asks and tells that publish, and delays the reliable messages that do', async () => {
+  it('that is stuck fails the asks that publish, and delays the reliable messages that do', async () => {
     await run([{ place }], async (stage) => {
       const { system, sleep, readers } = stage;
       const feed = system.entity(Feed, 'x');
@@ -236,7 +259,6 @@ describe.each([
       const sent = await fill(stage);
       expect([await feed.ask.sent(), await feed.ask.touch()]).toEqual([sent, 1]);
       await system.entity(Feed, 'y').ask.other();
-      feed.tell.heavy();
       await feed.send.heavy();
       await sleep(10_000);
       expect(await feed.ask.sent()).toBe(sent);
@@ -245,6 +267,62 @@ describe.each([
       await sleep(500);
       expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 2) });
     });
+  });
+
+  it('that is stuck pauses the tells, while other callers poll the entity', async () => {
+    await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
+      const feed = system.entity(Feed, 'x');
+      reader.tell.stall(30_000);
+      await sleep(100);
+      for (let n = 0; n < 200; n++) feed.tell.heavy();
+      const last = feed.ask.sent(undefined, LONG);
+      (await system.spawn(Relay, undefined, { shutdown: 'kill' })).tell.poll('x');
+      await sleep(5_000);
+      const sent = await feed.ask.progress();
+      expect(sent).toBeLessThan(120);
+      expect(await outcomeOf(feed.ask.touch())).toBe('TROUPE_ASK_TIMEOUT');
+      await system.entity(Feed, 'y').ask.other();
+      await sleep(10_000);
+      expect([await feed.ask.progress(), await last]).toEqual([sent, 200]);
+      await sleep(1_000);
+      expect(await takenBy(reader)).toEqual({ x: upTo(200) });
+    });
+  });
+
+  it.each(['entity', 'publishing', 'through an actor', 'through an entity'] as const)(
+    'can ask the paused entity for each item: %s',
+    async (asks) => {
+      const taken = await run([{ place, asks }], async ({ system, sleep, readers: [reader] }) => {
+        await system.spawn(Relay, undefined, { name: 'relay' });
+        reader.tell.stall(1_000);
+        await sleep(100);
+        for (let n = 0; n < 150; n++) system.entity(Feed, 'x').tell.heavy();
+        // A deadlock that was broken for each item would take longer.
+        await sleep(12_000);
+        return await reader.ask.taken();
+      });
+      expect(taken).toEqual({ x: upTo(150), ...(asks === 'publishing' && { confirmed: upTo(150) }) });
+    },
+  );
+
+  it('can await room() on the paused entity, when its own node has more tells pending than room() allows', async () => {
+    const taken = await run([{ place, awaitsRoom: true }], async ({ system, sleep, readers: [reader] }) => {
+      reader.tell.flood(17_000);
+      await sleep(30_000);
+      return [await system.entity(Feed, 'x').ask.touch(), await reader.ask.taken()];
+    });
+    expect(taken).toEqual([17_001, { x: upTo(150) }]);
+  });
+
+  it('that is slow gets every item of a drain', async () => {
+    const seen = await run([{ place, delay: 10 }], async ({ system, readers: [reader] }) => {
+      let count = 0;
+      system.subscribe(ITEMS, () => count++);
+      reader.tell.stall(500);
+      for (let n = 0; n < 150; n++) system.entity(Feed, 'x').tell.heavy();
+      return [(await system.drain(60_000)).isComplete, count];
+    });
+    expect(seen).toEqual([true, 150]);
   });
 });
 
@@ -275,9 +353,9 @@ describe('a subscriber that is behind', () => {
   it('can await room() on the entity, after more tells than room() allows', async () => {
     const { system, reader, feed, after } = await stalled(1_000, { awaitsRoom: true });
     for (let n = 0; n < 100; n++) feed.tell.heavy();
-    for (let n = 0; n < 20_000; n++) feed.tell.tinyUnlessFull();
-    await system.advance(2_000);
-    expect(await after(1_000, takenBy(reader))).toEqual({ x: upTo(await feed.ask.sent()) });
+    for (let n = 0; n < 20_000; n++) feed.tell.tiny();
+    await system.advance(3_000);
+    expect(await after(1, takenBy(reader))).toEqual({ x: upTo(20_100) });
   });
 
   it('is not delayed when it asks a handler that publishes on its topic', async () => {
@@ -287,20 +365,80 @@ describe('a subscriber that is behind', () => {
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(50), y: upTo(50) });
   });
 
-  it('gets no more from tells than from asks, and each tell is applied or reported', async () => {
-    const byAsks = await stalled(FOREVER);
-    for (let n = 0; n < 200; n++) await byAsks.after(1_000, byAsks.feed.ask.heavy());
-    const limit = await byAsks.feed.ask.sent();
-    expect(limit).toBeLessThan(200);
-
-    const { system, feed, entities, after } = await stalled(FOREVER);
-    for (let n = 0; n < 200; n++) {
-      feed.tell.heavy();
-      await system.advance(1_000);
-    }
-    expect(await feed.ask.sent()).toBe(limit);
-    expect(await after(1, outcomeOf(entities.close()))).toBe('done');
-    const failures = system.logs.filter(({ text }) => text === 'a tell to an entity failed');
-    expect(failures).toHaveLength(200 - limit);
+  it('makes a producer wait in room()', async () => {
+    const { system, feed } = await stalled(FOREVER);
+    let told = 0;
+    const produce = async (): Promise<void> => {
+      for (; told < 20_000; told++) await feed.room().then(() => (told < 100 ? feed.tell.heavy() : feed.tell.tiny()));
+    };
+    produce().catch(() => {});
+    await system.advance(5_000);
+    expect(told).toBeLessThan(20_000);
+    expect(await feed.ask.progress()).toBeLessThan(120);
+    told = Number.POSITIVE_INFINITY;
   });
+
+  it('pauses the tells to a read-only handler', async () => {
+    const { system, reader, feed, after } = await stalled(5_000);
+    let count = 0;
+    system.subscribe(ITEMS, () => count++);
+    for (let n = 0; n < 200; n++) feed.tell.heavyRead(n);
+    await system.advance(4_000);
+    expect(count).toBeLessThan(120);
+    await system.advance(2_000);
+    expect(await after(1, takenBy(reader))).toEqual({ x: upTo(200) });
+  });
+
+  it('keeps an entity paused that is passivated between its tells', async () => {
+    const { system, feed } = await stalled(100 * FOREVER);
+    for (let n = 0; n < 150; n++) {
+      feed.tell.heavy();
+      await system.advance(n > 40 && n < 60 ? 200_000 : 1);
+    }
+    const other = await stalled(FOREVER);
+    for (let n = 0; n < 150; n++) {
+      other.feed.tell.heavy();
+      await other.system.advance(1);
+    }
+    expect(await feed.ask.progress()).toBe(await other.feed.ask.progress());
+  });
+
+  it.each(['close', 'drain'] as const)('does not make a %s lose the tells that wait', async (stop) => {
+    const { system, feed, entities, disk, after } = await stalled(FOREVER);
+    for (let n = 0; n < 400; n++) feed.tell.heavy();
+    feed.tell.touch();
+    await system.advance(1_000);
+    if (stop === 'close') expect(await after(1, outcomeOf(entities.close()))).toBe('done');
+    else await after(10_000, system.drain(8_000));
+    const { ask } = (await start([Feed], { disk })).system.entity(Feed, 'x');
+    expect([await ask.sent(), await ask.touch()]).toEqual([400, 2]);
+  });
+});
+
+it('the tells that wait move with their shard', async () => {
+  const taken = await run([{ place: 'b/main' }], async ({ system, sleep, readers: [reader] }) => {
+    const feed = system.entity(Feed, 'x');
+    reader.tell.stall(60_000);
+    await sleep(100);
+    for (let n = 0; n < 200; n++) feed.tell.heavy();
+    await sleep(5_000);
+    await system.removeNode('n1');
+    expect(await feed.ask.progress()).toBeLessThan(200);
+    expect(await feed.ask.sent(undefined, LONG)).toBe(200);
+    await sleep(1_000);
+    return await takenBy(reader);
+  });
+  expect(taken.x?.toSorted((a, b) => a - b)).toEqual(upTo(200));
+});
+
+it('the tells that wait outlive the process that sent them', async () => {
+  const counts = await run([{ place: 'a/main' }, { place: 'b/main' }], async ({ system, sleep, readers, stopB }) => {
+    readers[0].tell.stall(60_000);
+    readers[1]?.tell.flood(1);
+    await sleep(5_000);
+    await stopB();
+    await sleep(90_000);
+    return [await system.entity(Feed, 'x').ask.touch(), await takenBy(readers[0])];
+  });
+  expect(counts).toEqual([2, { x: upTo(150) }]);
 });

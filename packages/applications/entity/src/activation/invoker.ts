@@ -58,6 +58,7 @@ export class Invoker {
   invoke(invocation: Invocation): void {
     const { gate, kind } = invocation;
     const run = (): unknown => invocation.run();
+    gate.isTell = invocation.work.isTell;
     gate.handler = gate.activation.type.handlers.get(kind);
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;

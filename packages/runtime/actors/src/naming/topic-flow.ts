@@ -114,6 +114,17 @@ export class TopicFlow implements KernelListener {
     return this.isReading(node) && (peer.pausedBytes < OUTSIDE_BYTES_MAX || !peer.paused.has(topic));
   }
 
+  /** Returns the bottlenecks for which `accepts` would fail, if it allowed only this share of each limit. */
+  overflowsOf(node: number, topic: string, share: number): Bottleneck[] {
+    const peer = this.peers.get(node);
+    const paused = peer?.paused.get(topic);
+    const all: Bottleneck[] = [];
+    if (peer?.lastBatch === undefined) return all;
+    if (paused !== undefined && peer.pausedBytes >= share * OUTSIDE_BYTES_MAX) all.push(paused.bottleneck);
+    if (peer.sent.outside - peer.read.outside >= share * OUTSIDE_BYTES_MAX) all.push(peer.lastBatch);
+    return all;
+  }
+
   /** Returns whether a node has read enough of the payloads whose publishers cannot be paused. */
   isReading(node: number): boolean {
     const peer = this.peers.get(node);
@@ -141,8 +152,8 @@ export class TopicFlow implements KernelListener {
     this.overflow.set(cell, (this.overflow.get(cell) ?? 0) + bytes);
   }
 
-  isOverflowing(cell: Cell): boolean {
-    return (this.overflow.get(cell) ?? 0) >= OUTSIDE_BYTES_MAX;
+  isOverflowing(cell: Cell, share = 1): boolean {
+    return (this.overflow.get(cell) ?? 0) >= share * OUTSIDE_BYTES_MAX;
   }
 
   /** Asks a node to pause a topic until a bottleneck has cleared. */

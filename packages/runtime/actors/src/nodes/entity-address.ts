@@ -83,7 +83,7 @@ export class EntityAddress {
   }
 
   room(): Promise<void> {
-    return this.#kernel.current.yieldingFirst(() => methods().room(this));
+    return methods().room(this);
   }
 
   toData(): readonly unknown[] {
