@@ -410,6 +410,7 @@ describe('a subscriber that is behind', () => {
     await system.advance(1_000);
     if (stop === 'close') expect(await after(1, outcomeOf(entities.close()))).toBe('done');
     else await after(10_000, system.drain(8_000));
+    expect(system.logs.filter(({ text }) => text.startsWith('dropping what entities publish'))).toHaveLength(1);
     const { ask } = (await start([Feed], { disk })).system.entity(Feed, 'x');
     expect([await ask.sent(), await ask.touch()]).toEqual([400, 2]);
   });

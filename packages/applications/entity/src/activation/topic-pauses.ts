@@ -11,6 +11,7 @@
 import { actorError, type Topic } from '@troupe/actors';
 import { type BareKernel, type Bottleneck, Topics } from '@troupe/actors/host';
 import { nextPause } from '@troupe/protocol/internal';
+import { Caller } from '@troupe/service-kit/internal';
 import type { OutputGate } from '../delivery/output-gate.ts';
 import { EntityWaits } from '../routing/entity-waits.ts';
 import type { Awaited } from '../routing/protocol.ts';
@@ -22,8 +23,8 @@ const TELLS_SHARE = 0.75;
 const DELAY = { min: 100, max: 1_000 } as const;
 /** A drain waits this many milliseconds for one buffer. */
 const DRAIN_WAIT = 2_000;
-/** What a stopping node may publish into full buffers. Further payloads miss the subscribers that are behind. */
-const STOP_BYTES_MAX = 2 ** 28;
+/** What a stopping node may publish into full buffers. Further tells are applied, but their payloads are dropped. */
+const STOP_BYTES_MAX = 2 ** 27;
 
 /** The wait for one buffer. */
 interface Pause {
@@ -40,36 +41,39 @@ interface Pause {
   endedBy: 'cycle' | 'stop' | undefined;
 }
 
+interface Stop {
+  readonly since: number;
+  /** When all pauses end. */
+  readonly until: number;
+  /** The size of the payloads that have exceeded a limit because of it. */
+  bytes: number;
+  /** The topics that have lost a payload. */
+  readonly dropped: Set<string>;
+}
+
 export class TopicPauses {
   private readonly kernel: BareKernel;
   private readonly pauses = new Map<Bottleneck, Pause>();
-  private stop: { readonly since: number; readonly until: number; bytes: number } | undefined = undefined;
+  private stop: Stop | undefined = undefined;
 
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
   }
 
-  /**
-   * Applies a topic's limits to a payload. Returns whether the subscribers that are behind must miss it.
-   *
-   * @throws TROUPE_MAILBOX_FULL unless the code handles a plain tell
-   */
-  admit<T>(gate: OutputGate<Activation>, topic: Topic<T>, bytes: number): boolean {
-    const { activation } = gate;
-    const isTell = gate.isTell && gate.isHolding;
-    let exceedsForStop = false;
-    for (const { bottleneck, reason } of this.kernel.use(Topics).overflows(topic, isTell ? TELLS_SHARE : 1)) {
-      if (this.pauses.get(bottleneck)?.endedBy === 'cycle') continue;
-      if (!isTell) {
-        const message = `${gate.label} cannot publish on '${topic.name}': ${reason}. No subscriber received the payload. Retry the call after a delay, use tell, or give the subscriber another overflow rule.`;
-        const data = { topic: topic.name, type: activation.type.name, key: activation.key };
-        throw actorError('TROUPE_MAILBOX_FULL', message, data);
-      }
-      const pause = this.pauses.get(bottleneck) ?? this.begin(bottleneck, activation);
-      if (pause.endedBy === undefined) pause.entities.add(activation.id);
-      else exceedsForStop = true;
+  /** Implements `ctx.publish`. @throws TROUPE_VALUE_REFUSED, or TROUPE_MAILBOX_FULL unless the code handles a plain tell */
+  publish<T>(gate: OutputGate<Activation>, topic: Topic<T>, payload: T): void {
+    const { kernel } = this;
+    const stop = this.admit(gate, topic) ? this.stop : undefined;
+    if (stop !== undefined && stop.bytes >= STOP_BYTES_MAX) {
+      const text = 'dropping what entities publish, because a subscriber is too far behind during a stop';
+      if (!stop.dropped.has(topic.name)) gate.activation.log.warn({ topic: topic.name }, text);
+      return void stop.dropped.add(topic.name);
     }
-    return exceedsForStop && this.stop !== undefined && (this.stop.bytes += bytes) > STOP_BYTES_MAX;
+    // An entity can be on any node, so the first copy removes the marks of `share`.
+    const { bytes, publish } = kernel.use(Topics).prepare(topic, kernel.copy(payload, 'payload'));
+    if (stop !== undefined) stop.bytes += bytes;
+    gate.publishedBytes += bytes;
+    gate.send(() => Caller.outside(publish));
   }
 
   /** Returns whether an entity's next tell must wait. If so, the entity is resumed later. */
@@ -102,7 +106,7 @@ export class TopicPauses {
   /** Ends each pause within `timeout` milliseconds. */
   onStopping(timeout: number): void {
     const now = this.kernel.timers.now();
-    const stop = (this.stop = { since: now, until: now + timeout, bytes: 0 });
+    const stop = (this.stop = { since: now, until: now + timeout, bytes: 0, dropped: new Set<string>() });
     const endAll = (): void => {
       if (this.stop === stop) for (const pause of this.pauses.values()) this.end(pause, 'stop');
     };
@@ -113,6 +117,25 @@ export class TopicPauses {
   onStarted(): void {
     this.stop = undefined;
     this.pauses.clear();
+  }
+
+  /** Pauses the entity for each full buffer of a topic. Returns whether a stop has ended such a pause. */
+  private admit<T>(gate: OutputGate<Activation>, topic: Topic<T>): boolean {
+    const { activation } = gate;
+    const isTell = gate.isTell && gate.isHolding;
+    let exceedsForStop = false;
+    for (const { bottleneck, reason } of this.kernel.use(Topics).overflows(topic, isTell ? TELLS_SHARE : 1)) {
+      if (this.pauses.get(bottleneck)?.endedBy === 'cycle') continue;
+      if (!isTell) {
+        const message = `${gate.label} cannot publish on '${topic.name}': ${reason}. No subscriber received the payload. Retry the call after a delay, use tell, or give the subscriber another overflow rule.`;
+        const data = { topic: topic.name, type: activation.type.name, key: activation.key };
+        throw actorError('TROUPE_MAILBOX_FULL', message, data);
+      }
+      const pause = this.pauses.get(bottleneck) ?? this.begin(bottleneck, activation);
+      if (pause.endedBy === undefined) pause.entities.add(activation.id);
+      else exceedsForStop = true;
+    }
+    return exceedsForStop;
   }
 
   private begin(bottleneck: Bottleneck, { shard, epoch, surroundings }: Activation): Pause {

@@ -152,7 +152,7 @@ export class TopicFlow implements KernelListener {
     this.overflow.set(cell, (this.overflow.get(cell) ?? 0) + bytes);
   }
 
-  isOverflowing(cell: Cell, share = 1): boolean {
+  isOverflowing(cell: Cell, share: number): boolean {
     return (this.overflow.get(cell) ?? 0) >= share * OUTSIDE_BYTES_MAX;
   }
 
