@@ -32,6 +32,7 @@ const Feed = defineEntity(import.meta, 'Feed', {
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
     heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
+    heavyOn: (state, topic: string, ctx) => ctx.publish(defineTopic(topic), [state.sent++, HEAVY]),
     confirm: (state, _none: undefined, ctx) => ctx.publish(ITEMS, ['confirmed', state.touches++, '']),
     relay: (_state, key: string, ctx): Promise<number> => ctx.entity(Feed, key).ask.touch(undefined, LONG),
     progress: (state) => state.sent,
@@ -68,6 +69,15 @@ const Relay = defineActor(import.meta, 'Relay', {
     async poll(_state, key: string, ctx) {
       for (;;) await outcomeOf(ctx.entity(Feed, key).ask.touch(undefined, { timeout: 700 }));
     },
+  },
+});
+
+const Partner = defineActor(import.meta, 'Partner', {
+  init: ([topic, asked]: [string, string]) => ({ topic, asked }),
+  hooks: { started: ({ topic }, ctx) => ctx.subscribe(defineTopic<unknown>(topic), 'take') },
+  on: {
+    take: ({ asked }, _item: unknown, ctx) => ctx.entity(Feed, asked).ask.touch(undefined, LONG),
+    stall: (_state, delay: number, ctx) => ctx.sleep(delay),
   },
 });
 
@@ -410,10 +420,21 @@ describe('a subscriber that is behind', () => {
     await system.advance(1_000);
     if (stop === 'close') expect(await after(1, outcomeOf(entities.close()))).toBe('done');
     else await after(10_000, system.drain(8_000));
-    expect(system.logs.filter(({ text }) => text.startsWith('dropping what entities publish'))).toHaveLength(1);
+    expect(system.logs.filter(({ text }) => text?.startsWith('dropping what entities publish'))).toHaveLength(1);
     const { ask } = (await start([Feed], { disk })).system.entity(Feed, 'x');
     expect([await ask.sent(), await ask.touch()]).toEqual([400, 2]);
   });
+});
+
+it('a cycle through two paused entities is broken', async () => {
+  const { system, after } = await start([Feed]);
+  const keys = ['x', 'y'];
+  for (const pair of [keys, keys.toReversed()])
+    (await system.spawn(Partner, pair as [string, string], { mailbox: { capacity: 1 } })).tell.stall(500);
+  await system.advance(1);
+  for (const key of keys) for (let n = 0; n < 100; n++) system.entity(Feed, key).tell.heavyOn(key);
+  await system.advance(5_000);
+  expect(await after(1, Promise.all(keys.map((key) => system.entity(Feed, key).ask.touch())))).toEqual([101, 101]);
 });
 
 it('the tells that wait move with their shard', async () => {
@@ -429,7 +450,7 @@ it('the tells that wait move with their shard', async () => {
     await sleep(1_000);
     return await takenBy(reader);
   });
-  expect(taken.x?.toSorted((a, b) => a - b)).toEqual(upTo(200));
+  expect(taken['x']?.toSorted((a, b) => a - b)).toEqual(upTo(200));
 });
 
 it('the tells that wait outlive the process that sent them', async () => {
