@@ -104,7 +104,7 @@ const Reader = defineActor(import.meta, 'Reader', {
       if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
       if (asks === 'publishing' && key === 'x') await ctx.entity(Feed, key).ask.confirm(undefined, LONG);
       if (asks === 'through an entity') await ctx.entity(Feed, 'relay').ask.relay(key, LONG);
-      if (asks === 'through an actor') await (await ctx.whereis<RefOf<typeof Relay>>('relay'))?.ask.relay(key, LONG);
+      if (asks === 'through an actor') await ((await ctx.find('relay'))[0] as RefOf<typeof Relay>).ask.relay(key, LONG);
       if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
     },
     flood(_state, touches: number, ctx) {
@@ -303,7 +303,7 @@ describe.each([
     'can ask the paused entity for each item: %s',
     async (asks) => {
       const taken = await run([{ place, asks }], async ({ system, sleep, readers: [reader] }) => {
-        await system.spawn(Relay, undefined, { name: 'relay' });
+        await system.spawn(Relay, undefined, { offer: 'relay' });
         reader.tell.stall(1_000);
         await sleep(100);
         for (let n = 0; n < 150; n++) system.entity(Feed, 'x').tell.heavy();
