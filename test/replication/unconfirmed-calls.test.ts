@@ -1,5 +1,6 @@
 /** If no member has run all calls in time, the group gives their outcome under the code that made them, or an error. */
 import { currentDisk } from '@troupe/service-kit';
+import { registerClass } from 'troupe';
 import { durableCausal, durableFifo } from 'troupe/broadcast';
 import { describe, expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
@@ -20,6 +21,19 @@ const PARTITION = 20_000;
 const DIFFERS = 'TROUPE_STATE_DIFFERS';
 const upTo = (length: number): number[] => Array.from({ length }, (_, n) => n);
 const withBonus = (on: Handlers): Handlers => ({ ...on, bonus: (state, amount) => (state.total += amount) });
+
+/** Reading its value fills a cache, which is stored. */
+class Book {
+  amounts: number[] = [];
+  cache: number | null = null;
+  valueOf(): number {
+    return (this.cache ??= this.amounts.reduce((sum, amount) => sum + amount, 0));
+  }
+}
+registerClass('test.Book', Book, {
+  encode: (book) => ({ ...book }),
+  decode: (data) => Object.assign(new Book(), data),
+});
 
 /** Resolves with the total, or with the code of the error. */
 const outcomeAt = (world: World, member: string): Promise<number | string> =>
@@ -152,6 +166,83 @@ describe.each([
       await deploy(world, withFee(10), 'abc');
       await world.sleep(6_000);
       for (const member of 'abc') expect(await totalAt(world, member)).toBe(550);
+    });
+  });
+
+  it('finds a second edit that follows the first call under the first', async () => {
+    const { run, deploy } = group('abc');
+    await run(withFee(0), async (world) => {
+      await world.stop('c');
+      await add(world, 'a', 100);
+      await deploy(world, withFee(10));
+      expect(await settledTotals(world, 'abc')).toEqual([100, 100, 100]);
+      await apart(world, 'c', 'abc', async () => {
+        await add(world, 'c', 100);
+        await world.stop('c');
+        await add(world, 'a', 100);
+      });
+      await deploy(world, withFee(20));
+      await world.sleep(6_000);
+      for (const member of 'abc') expect([280, DIFFERS]).toContain(await outcomeAt(world, member));
+      await deploy(world, withFee(10));
+      expect(await settledTotals(world, 'abc')).toEqual([280, 280, 280]);
+    });
+  });
+
+  it.each([
+    ['other source text', free, edited, undefined],
+    ['another constant', withFee(0), withFee(10), { replayLog: true }],
+  ])('is restored by the previous code after a write under %s', async (_, before, after, storage) => {
+    const { run, deploy } = group('abc');
+    await run(before, async (world) => {
+      await addOnBothSides(world);
+      await deploy(world, after, 'ab');
+      await world.sleep(1_000);
+      await add(world, 'a', 1_010);
+      await deploy(world, after, 'c');
+      await world.sleep(6_000);
+      for (const member of 'abc') expect([1_200, DIFFERS]).toContain(await outcomeAt(world, member));
+      for (const member of 'abc') await world.stop(member);
+      await Promise.all([deploy(world, before, 'a', storage), deploy(world, before, 'bc')]);
+      expect(await settledTotals(world, 'abc')).toEqual([1_200, 1_200, 1_200]);
+      await deploy(world, after);
+      expect(await settledTotals(world, 'abc')).toEqual([1_200, 1_200, 1_200]);
+    });
+  });
+
+  it.each([0, 600_000])('does not take a cache for an edit, with %i bytes of padding', async (bytes) => {
+    const { run, deploy } = groupOn(broadcast, 'abc', () => ({ padding: 'x'.repeat(bytes), total: new Book() }));
+    const on: Handlers = {
+      add({ total: book }, amount) {
+        book.amounts.push(amount);
+        book.cache = null;
+      },
+    };
+    await run(on, async (world) => {
+      await apart(world, 'c', 'abc', async () => {
+        for (const member of 'ac') await add(world, member, 100);
+        for (const member of 'abc') expect(await totalAt(world, member)).toBe(100);
+      });
+      for (const members of ['ab', 'abc', 'abc']) await deploy(world, on, members);
+      expect(await settledTotals(world, 'abc')).toEqual([200, 200, 200]);
+    });
+  });
+
+  it.each([
+    ['rebuilt code continues', rebuilt, undefined, 200],
+    ['one member accepts an edit for all', edited, { replayLog: true }, 190],
+  ])('while a member stays down, %s', async (_, after, storage, total) => {
+    const { run, deploy } = group('abcd');
+    const withOwnBonus = { ...after, bonus: after.add as Handlers[string] };
+    await run(withBonus(free), async (world) => {
+      world.kill('d');
+      await apart(world, 'c', 'abc', async () => {
+        await add(world, 'a', 100);
+        await world.call('c', ({ handle }) => handle.ask.bonus(100, { member: 'c' }));
+      });
+      await Promise.all([deploy(world, withOwnBonus, 'a', storage), deploy(world, withOwnBonus, 'bc')]);
+      await world.sleep(8_000);
+      for (const member of 'abc') expect(await outcomeAt(world, member)).toBe(total);
     });
   });
 

@@ -87,17 +87,22 @@ class Corrector {
     const [hold, previous] = [own.isHolding ? this.#hold : undefined, this.#scores];
     this.#scores = [own, ...peers].map((each) => each.score);
     const isWrong = (member: Status): boolean => spansEdit(member, this.#edits.values());
-    const better = peers
-      .filter((peer) => !isWrong(peer) && (peer.score < score || isWrong(own)))
-      .sort((a, b) => a.score - b.score || b.writes - a.writes);
-    const isReplaying = [own, ...peers].some((each) => each.isReplaying);
-    const source = better.find((peer) => !peer.isHolding && !peer.isReplaying && (peer.score === 0 || !isReplaying));
-    if (source === undefined ? isReplaying : await this.#follow(own, source, previous[0] === score)) return;
     // An absent member may have missed nothing.
     const absent = others.filter((id) => peers.every((peer) => peer.id !== id));
     const isComplete = absent.length === 0;
     const waited = this.#now - (hold?.since ?? 0);
-    if (isWrong(own) || (own.hasOtherText && !isComplete)) {
+    const isUnchecked = own.unchecked.some((change) => peers.every((peer) => !peer.reproduced.includes(change)));
+    const mustReject = isWrong(own) || (isUnchecked && !isComplete);
+    // Before it rejects calls, a member follows any that answers them.
+    const isBetter = (peer: Status): boolean =>
+      peer.score < score || isWrong(own) || (mustReject && waited >= ABSENCE_MAX.reject);
+    const better = peers
+      .filter((peer) => !isWrong(peer) && isBetter(peer))
+      .sort((a, b) => a.score - b.score || b.writes - a.writes);
+    const isReplaying = [own, ...peers].some((each) => each.isReplaying);
+    const source = better.find((peer) => !peer.isHolding && !peer.isReplaying && (peer.score === 0 || !isReplaying));
+    if (source === undefined ? isReplaying : await this.#follow(own, source, previous[0] === score)) return;
+    if (mustReject) {
       const problem = isWrong(own) ? editProblem(own.id, absent) : absenceProblem(own.id, absent);
       if (waited >= ABSENCE_MAX.reject || (isComplete && better.length === 0))
         await this.#ask(own.id, { kind: 'missed-reject', problem });

@@ -49,21 +49,28 @@ interface Offer extends Pick<Doubt, 'span'> {
   readonly copy: Uint8Array;
 }
 
-export interface MissedReply extends Doubt, Pick<Missed, 'editedAt'>, Page {
+export interface MissedReply extends Doubt, Page {
+  /** The time of the last edit that the member has found, unless it has the previous code again. */
+  readonly editedAt: number | undefined;
   readonly writes: number;
   readonly nextCall: NextCall;
   /** If so, it has more calls than `writes`, and may yet find an edit. */
   readonly isReplaying: boolean;
   readonly isHolding: boolean;
-  /** Whether it holds for calls under other source text, and its own log does not show that they keep their outcome. */
-  readonly hasOtherText: boolean;
+  /** The handlers under other source text for which it holds, and which its own replay has not checked. */
+  readonly unchecked: readonly Change[];
+  /** The handlers under other source text whose calls have kept their outcome in its replay. */
+  readonly reproduced: readonly Change[];
   readonly needsCheckpoint: boolean;
   /** Whether a copy of the state takes only a moment. Only the member's own process learns it. */
   readonly isSmall?: boolean;
 }
 
+/** Names the source text that has made a call, the text that runs it, and its handler. */
+type Change = `${number} ${number} ${string}`;
+
 interface Hold {
-  hasOtherText: boolean;
+  readonly unchecked: Set<Change>;
   /** Set while calls are rejected. */
   problem?: string;
 }
@@ -83,7 +90,7 @@ const SCORE = { late: 1, edited: 2 ** 26 } as const;
 const SMALL_BYTES = 1 << 19;
 /** The time of a call says nothing if it is further in the future than this. @units milliseconds */
 const SKEW_MAX = 1_000;
-/** A member of a restored system may have no process that corrects it. It holds replies this long. @units milliseconds */
+/** A member on disk in a restored system may have no process that corrects it. It holds replies this long. @units milliseconds */
 const UNATTENDED_HOLD = 3_000;
 
 export interface MissedSetup {
@@ -117,10 +124,13 @@ export class MissedCalls {
   #attempt: Attempt | undefined;
   /** By origin: the calls that were made after the start. They start no hold, because only a wrong clock makes them late. */
   readonly #current = new Map<string, NextCall>();
-  /** The source texts and handlers of the calls that the replay has checked. */
-  readonly #reproduced = new Set<string>();
+  readonly #reproduced = new Set<Change>();
+  /** The source text of the last replayed call, if it is another. */
+  #replayedSource: number | undefined;
   /** The index of the last checkpoint. The broadcast ignores a second one with the same index. */
   #checkpointAt = 0;
+  /** The index at which `followsCheckpoint` was last true. That checkpoint may fail. */
+  #requestedAt = 0;
   #hasPostponedCheckpoint = false;
   /** The log up to this position was run by the code before an edit. */
   #editPosition = Number.POSITIVE_INFINITY;
@@ -130,7 +140,8 @@ export class MissedCalls {
     this.#setup = setup;
     this.#host = host;
     this.#startedAt = Math.floor(host.wall());
-    this.#holdsUntil = host.now() + UNATTENDED_HOLD;
+    // A state from a snapshot has its nonce already. Its calls were in flight, not missed.
+    this.#holdsUntil = host.now() + (setup.state.nonce === undefined ? UNATTENDED_HOLD : 0);
     this.#copies = new StateCopies(host, setup.state);
     this.#problems = new CoreProblems(setup.ctx);
     this.#stored = missedIn(setup.store?.(), setup.name);
@@ -155,17 +166,36 @@ export class MissedCalls {
   /** The time to store with a log that a stop keeps, or undefined if no single code can reproduce that log. */
   get stopTime(): number | undefined {
     if (this.#isLogMixed) return undefined;
-    return Number.isFinite(this.#editPosition) ? this.#stored.editedAt : Math.floor(this.#host.wall());
+    return Number.isFinite(this.#editPosition) ? this.#stored.edit?.time : Math.floor(this.#host.wall());
+  }
+
+  /**
+   * After an edit, a checkpoint separates the calls of the two codes. The next replay can then find a second edit, and the
+   * previous code can run the calls of a hold without those that the new code has answered.
+   */
+  followsCheckpoint(delivered: Delivered): boolean {
+    const editedAt = this.#stored.edit?.time;
+    if (editedAt === undefined || this.#hold !== undefined) return false;
+    const { state, isReplaying, needsLog } = this.#setup;
+    const { index = 0 } = state;
+    const holds = this.#isLate(delivered) && !this.#isCurrent(delivered);
+    const isDue = Number.isFinite(this.#editPosition)
+      ? !holds || this.#isLogMixed
+      : holds && delivered.time <= editedAt;
+    if (!isDue || index <= Math.max(this.#checkpointAt, this.#requestedAt) || isReplaying() || needsLog()) return false;
+    this.#requestedAt = index;
+    return true;
   }
 
   onCall(delivered: Delivered): void {
     const { table, state, store, isReplaying, onHeld } = this.#setup;
     const { source = table.code, time, call } = delivered;
-    const text = source === table.code ? undefined : `${source} ${handlerOf(call)}`;
+    const change: Change | undefined = source === table.code ? undefined : `${source} ${table.code} ${handlerOf(call)}`;
     const isReplayed = isReplaying();
-    if (isReplayed && text !== undefined) this.#reproduced.add(text);
-    const isLate = !isReplayed && (time < this.#startedAt || time > this.#host.wall() + SKEW_MAX);
-    const weight = text !== undefined && !isReplayed ? SCORE.edited : isLate ? SCORE.late : 0;
+    if (isReplayed) this.#replayedSource = change === undefined ? undefined : source;
+    if (isReplayed && change !== undefined) this.#reproduced.add(change);
+    const isLate = !isReplayed && this.#isLate(delivered);
+    const weight = change !== undefined && !isReplayed ? SCORE.edited : isLate ? SCORE.late : 0;
     const holds = isLate && !this.#isCurrent(delivered);
     this.#attempt?.calls.push({ ...delivered, weight, holds });
     if (weight === 0) return;
@@ -176,7 +206,7 @@ export class MissedCalls {
       span = undefined;
     }
     if (holds && this.#hold !== undefined && !store?.replaysLog) {
-      this.#hold.hasOtherText ||= text !== undefined && !this.#reproduced.has(text);
+      if (change !== undefined && !this.#reproduced.has(change)) this.#hold.unchecked.add(change);
       span = [Math.min(time, span?.[0] ?? time), Math.floor(this.#host.wall())];
     }
     this.#doubt = { score: this.score + weight, span };
@@ -190,11 +220,11 @@ export class MissedCalls {
    * @param isEdited whether the replay had given another state
    */
   onSettled(stopTime: number | undefined, isEdited: boolean): void {
-    const { score, span, editedAt } = this.#stored;
+    const { score, span, edit } = this.#stored;
     if (stopTime !== undefined && isEdited) this.#editPosition = writesOf(this.#setup.state);
     if (isEdited) this.#reproduced.clear();
-    if (stopTime !== undefined && (isEdited || stopTime === editedAt))
-      this.#stored = { ...this.#stored, editedAt: isEdited ? stopTime : undefined };
+    if (stopTime !== undefined && (isEdited || stopTime === edit?.time))
+      this.#stored = { ...this.#stored, edit: isEdited ? { time: stopTime, from: this.#replayedSource } : undefined };
     // A rebuilt store has no results to show that its calls are replayed.
     this.#release(this.#hold === undefined ? this.#doubt : { score, span });
   }
@@ -229,6 +259,9 @@ export class MissedCalls {
   }
 
   answer(request: MissedRequest): MissedReply | undefined {
+    // A restored system repeats the asks that were in flight as tells, without the process that has sent them.
+    if (this.#setup.ctx.askRequest === undefined)
+      return request.kind.startsWith('missed-') ? this.#status() : undefined;
     const attempt = this.#attempt;
     switch (request.kind) {
       case 'missed-status':
@@ -281,6 +314,14 @@ export class MissedCalls {
     return this.score > 0 && this.#hold === undefined && fitsIn(this.#setup.state.data, SMALL_BYTES);
   }
 
+  get #isRolledBack(): boolean {
+    return this.#stored.edit?.from === this.#setup.table.code;
+  }
+
+  #isLate({ time }: Delivered): boolean {
+    return time < this.#startedAt || time > this.#host.wall() + SKEW_MAX;
+  }
+
   #isCurrent({ from, sequence, seed }: Delivered): boolean {
     const [nonce, first] = this.#current.get(from) ?? [0, Number.POSITIVE_INFINITY];
     return sequence >= first && seed === seedOf(from, nonce, sequence);
@@ -291,12 +332,13 @@ export class MissedCalls {
     const isDue = this.#hasPostponedCheckpoint || (this.#isLogMixed && !needsLog());
     return {
       ...this.#doubt,
-      editedAt: this.#stored.editedAt,
+      editedAt: this.#isRolledBack ? undefined : this.#stored.edit?.time,
       writes: writesOf(state),
       nextCall: [state.nonce ?? 0, state.next],
       isReplaying: isReplaying(),
       isHolding: this.#hold !== undefined,
-      hasOtherText: this.#hold?.hasOtherText === true,
+      unchecked: [...(this.#hold?.unchecked ?? [])],
+      reproduced: isReplaying() ? [] : [...this.#reproduced],
       needsCheckpoint: isDue && this.#hold === undefined && !isReplaying(),
     };
   }
@@ -340,7 +382,7 @@ export class MissedCalls {
 
   #beginHold(position: number | undefined): Hold {
     this.#write(position);
-    return (this.#hold = { hasOtherText: false });
+    return (this.#hold = { unchecked: new Set() });
   }
 
   #confirm(doubt: Doubt): void {
@@ -349,6 +391,7 @@ export class MissedCalls {
   }
 
   #release(doubt: Doubt): void {
+    if (this.#hold !== undefined && this.#isRolledBack) this.#stored = { ...this.#stored, edit: undefined };
     this.#doubt = doubt;
     this.#hold = undefined;
     this.#problems.clear();
@@ -356,7 +399,7 @@ export class MissedCalls {
   }
 
   #write(heldAt: number | undefined): void {
-    this.#stored = { ...this.#doubt, heldAt, editedAt: this.#stored.editedAt };
+    this.#stored = { ...this.#doubt, heldAt, edit: this.#stored.edit };
     try {
       // It precedes the call's result and any checkpoint in the store, and becomes durable with them.
       writeMissed(this.#setup.store?.(), this.#setup.name, this.#stored);

@@ -18,8 +18,14 @@ export interface Missed extends Doubt {
    * position, because a restart runs the later calls again.
    */
   readonly heldAt?: number | undefined;
-  /** The time of a stop after which the member's code gave its log another outcome, while a peer lacked part of it. */
-  readonly editedAt?: number | undefined;
+  readonly edit?: Edit | undefined;
+}
+
+/** A stop after which the member's code gave its log another outcome, while a peer lacked part of that log. */
+export interface Edit {
+  readonly time: number;
+  /** The checksum of the source text before the stop, if the edit has changed it. */
+  readonly from?: number | undefined;
 }
 
 export const missedName = (path: readonly string[]): string => ['missed', ...path].join('/');

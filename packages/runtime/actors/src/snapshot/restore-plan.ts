@@ -171,7 +171,7 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
               ? !UNWANTED.has(message.op) &&
                 (message.op !== 'child-ended' ||
                   ended.has(keyOf({ node: name, id: (message.message as { readonly id: number }).id })))
-              : message.type === 'message' && takenBack.keeps(message),
+              : message.type === 'message' && takenBack.keeps(message, message.to),
           )
           .map((message) => {
             const hasTarget =
@@ -261,8 +261,8 @@ function bodyOf(
     watchers,
     hasStoppedPermanently,
     broken: actor.links.filter((other) => gone.has(keyOf(other))),
-    mailbox: withFiredTimers(actor, details).filter((message) => 'timer' in message || takenBack.keeps(message)),
-    stash: stash.filter((message) => takenBack.keeps(message)),
+    mailbox: withFiredTimers(actor, details).filter((message) => 'timer' in message || takenBack.keeps(message, actor)),
+    stash: stash.filter((message) => takenBack.keeps(message, actor)),
     interrupted:
       suspended === undefined || serving === undefined ? undefined : { serving, asks: takenBack.asksOf(actor) },
   };
@@ -336,13 +336,15 @@ function withSupervisors(actors: readonly ActorSnapshot[]): {
 
 /**
  * The unstarted asks that are withdrawn on restore: those of interrupted handlers, whose `resume` may ask again, and
- * those whose cancellation was in flight.
+ * those whose cancellation was in flight. So are all requests to a member on disk, whose store may have them by now.
  */
 class TakenBack {
   private readonly asks = new Set<number>();
   private readonly answers = new Map<number, unknown>();
+  private readonly onDisk: ReadonlySet<string>;
 
   constructor(actors: readonly ActorSnapshot[], snapshot: SystemSnapshot) {
+    this.onDisk = new Set(actors.filter(({ core }) => core?.isInMemory === false).map(keyOf));
     const waiting = new Set<number | undefined>();
     for (const { ask } of messagesNotBegun(snapshot)) waiting.add(ask);
     for (const { messages } of snapshot.channels) {
@@ -355,7 +357,8 @@ class TakenBack {
       if (suspended !== undefined) for (const { ask } of asks) if (waiting.has(ask)) this.asks.add(ask);
   }
 
-  keeps({ ask }: MessageSnapshot): boolean {
+  keeps({ ask, kind }: MessageSnapshot, to: Pick<ActorAddress, 'node' | 'id'>): boolean {
+    if (kind === 'request' && this.onDisk.has(keyOf(to))) return false;
     return ask === undefined || !this.asks.has(ask);
   }
 
@@ -363,7 +366,8 @@ class TakenBack {
   asksOf({ asks }: ActorSnapshot): AskOfBefore[] {
     return asks.map(({ ask, target, kind }) => {
       const isAnswered = this.answers.has(ask);
-      const progress = isAnswered ? 'answered' : this.asks.has(ask) ? 'not begun' : 'begun';
+      const isUnstarted = this.asks.has(ask) && !this.onDisk.has(keyOf(target));
+      const progress = isAnswered ? 'answered' : isUnstarted ? 'not begun' : 'begun';
       return { target, kind, progress, answer: this.answers.get(ask) };
     });
   }
