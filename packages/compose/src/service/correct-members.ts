@@ -213,7 +213,7 @@ class Corrector {
 }
 
 const editProblem = (member: string, absent: readonly string[]): string =>
-  `The member ${member} has run calls that it had missed with edited code, and no member has their right outcome${absent.length > 0 ? `, unless ${absent.join(' or ')} has` : ''}. Nothing was lost. Start every member with the previous code, and stop them cleanly once they have caught up. To accept the new outcome, start one member once with storage.replayLog.`;
+  `The member ${member} has run calls that it had missed with edited code, and no member has their right outcome${absent.length > 0 ? `, unless ${absent.join(' or ')} has` : ''}. Nothing was lost. Start every member with the previous code, and stop them cleanly once they have caught up. To accept the outcome of the code that runs now, start one member once with storage.replayLog.`;
 
 const absenceProblem = (member: string, absent: readonly string[]): string =>
   `The member ${member} has missed calls that were made with other code, and cannot compare its state with ${absent.join(' or ')}. Nothing was lost. Start the other members, or start this one with the previous code. To accept its own outcome, start it once with storage.replayLog.`;
