@@ -24,7 +24,7 @@ const UNLISTED = defineTopic<Item>('unlisted');
 
 const Feed = defineEntity(import.meta, 'Feed', {
   init: () => ({ sent: 0, touches: 0 }),
-  readOnly: ['heavyRead', 'progress'],
+  readOnly: ['heavyRead'],
   on: {
     burst(state, count: number, ctx) {
       for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
@@ -32,10 +32,7 @@ const Feed = defineEntity(import.meta, 'Feed', {
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
     heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
-    heavyOn: (state, topic: string, ctx) => ctx.publish(defineTopic(topic), [state.sent++, HEAVY]),
-    confirm: (state, _none: undefined, ctx) => ctx.publish(ITEMS, ['confirmed', state.touches++, '']),
     relay: (_state, key: string, ctx): Promise<number> => ctx.entity(Feed, key).ask.touch(undefined, LONG),
-    progress: (state) => state.sent,
     other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
     fail(_state, _none: undefined, ctx) {
       ctx.publish(ITEMS, [ctx.key, -1, '']);
@@ -66,26 +63,48 @@ const Relay = defineActor(import.meta, 'Relay', {
   init: () => ({}),
   on: {
     relay: (_state, key: string, ctx) => ctx.entity(Feed, key).ask.touch(undefined, LONG),
-    async poll(_state, key: string, ctx) {
-      for (;;) await outcomeOf(ctx.entity(Feed, key).ask.touch(undefined, { timeout: 700 }));
+  },
+});
+
+const Producer = defineActor(import.meta, 'Producer', {
+  init: () => ({}),
+  on: {
+    one: (_state, _none: undefined, ctx) => ctx.entity(Feed, 'x').tell.heavy(),
+    async loop(_state, count: number, ctx) {
+      const feed = ctx.entity(Feed, 'x');
+      for (let n = 0; n < count; n++, await ctx.sleep(10)) await feed.room().then(() => feed.tell.heavy());
     },
   },
 });
 
-const Partner = defineActor(import.meta, 'Partner', {
-  init: ([topic, asked]: [string, string]) => ({ topic, asked }),
-  hooks: { started: ({ topic }, ctx) => ctx.subscribe(defineTopic<unknown>(topic), 'take') },
+/** Its tells are plain, because it is not durable. */
+const Front = defineEntity(import.meta, 'Front', {
+  init: () => ({}),
+  durable: false,
   on: {
-    take: ({ asked }, _item: unknown, ctx) => ctx.entity(Feed, asked).ask.touch(undefined, LONG),
-    stall: (_state, delay: number, ctx) => ctx.sleep(delay),
+    tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy(),
+    asks: (_state, _none: undefined, ctx) => ctx.entity(Feed, 'x').ask.heavy(),
   },
+});
+
+const SavedFront = defineEntity(import.meta, 'SavedFront', {
+  init: () => ({}),
+  on: { tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy() },
+});
+
+const Greeter = defineEntity(import.meta, 'Greeter', {
+  init: () => ({}),
+  hooks: { activated: (_state, ctx) => ctx.publish(ITEMS, ['x', Number(ctx.key), HEAVY]) },
+  on: { touch() {} },
 });
 
 interface Habits {
   /** How long it takes for each item. */
   readonly delay?: number;
   /** Whether it asks the publisher of each item, and how. */
-  readonly asks?: 'entity' | 'actor' | 'publishing' | 'through an actor' | 'through an entity' | undefined;
+  readonly asks?: 'entity' | 'actor' | 'through an actor' | 'through an entity' | undefined;
+  /** Whether it tells the handler of 'x' that it takes items from, with the key 'y'. */
+  readonly echoes?: boolean;
   /** Whether it awaits `room()` on the publisher of each item. */
   readonly awaitsRoom?: boolean;
   /** Whether it asks entity 'y' to publish an item for each item of 'x'. */
@@ -96,13 +115,13 @@ const Reader = defineActor(import.meta, 'Reader', {
   init: (habits: Habits) => ({ ...habits, taken: {} as Record<string, number[]> }),
   hooks: { started: (_state, ctx) => ctx.subscribe(ITEMS, 'take') },
   on: {
-    async take({ taken, delay = 0, asks, awaitsRoom, confirms }, [key, number]: Item, ctx) {
+    async take({ taken, delay = 0, asks, awaitsRoom, confirms, echoes }, [key, number]: Item, ctx) {
       (taken[key] ??= []).push(number);
       if (delay > 0) await ctx.sleep(delay);
       if (awaitsRoom) await ctx.entity(Feed, key).room();
+      if (echoes && key === 'x') ctx.entity(Feed, 'y').tell.heavy();
       if (confirms && key === 'x') await ctx.entity(Feed, 'y').ask.tiny();
       if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
-      if (asks === 'publishing' && key === 'x') await ctx.entity(Feed, key).ask.confirm(undefined, LONG);
       if (asks === 'through an entity') await ctx.entity(Feed, 'relay').ask.relay(key, LONG);
       if (asks === 'through an actor') await ((await ctx.find('relay'))[0] as RefOf<typeof Relay>).ask.relay(key, LONG);
       if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
@@ -137,8 +156,8 @@ async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise
     const role = name === 'a' ? 'host' : 'client';
     const cluster = nats({ servers: 'nats.invalid', name: 'test', process: name, role });
     const nodes = name === 'a' && host === 'main' ? 'inline' : ['n1'];
-    const system = await createSystem({ nodes, definitions: [Reader, Relay, ITEMS, OTHER], cluster });
-    await startEntities(system, { entities: [Feed], storage });
+    const system = await createSystem({ nodes, definitions: [Reader, Relay, Producer, ITEMS, OTHER], cluster });
+    await startEntities(system, { entities: [Feed, Front, SavedFront, Greeter], storage });
     return { system, sleep };
   };
   let result: T | undefined;
@@ -279,43 +298,80 @@ describe.each([
     });
   });
 
-  it('that is stuck pauses the tells, while other callers poll the entity', async () => {
+  type Send = (system: System, n: number) => readonly [ref: { room(): Promise<void> }, tell: () => void];
+  const through = <Ref extends { room(): Promise<void> }>(ref: Ref, tell: (ref: Ref) => void) =>
+    [ref, () => tell(ref)] as const;
+  it.each<[string, Send]>([
+    ['directly', (system) => through(system.entity(Feed, 'x'), (ref) => ref.tell.heavy())],
+    ['to a read-only handler', (system, n) => through(system.entity(Feed, 'x'), (ref) => ref.tell.heavyRead(n))],
+    ['through a tell', (system) => through(system.entity(Front, 'f'), (ref) => ref.tell.tells())],
+    ['through an ask', (system) => through(system.entity(Front, 'f'), (ref) => ref.tell.asks())],
+    ['through a saved tell', (system) => through(system.entity(SavedFront, 'f'), (ref) => ref.tell.tells())],
+    ['to new entities', (system, n) => through(system.entity(Greeter, `${n}`), (ref) => ref.tell.touch())],
+  ])('that is stuck makes a producer wait in room(), and gets what it tells %s', async (_, send) => {
     await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
-      const feed = system.entity(Feed, 'x');
-      reader.tell.stall(30_000);
-      await sleep(100);
-      for (let n = 0; n < 200; n++) feed.tell.heavy();
-      const last = feed.ask.sent(undefined, LONG);
-      (await system.spawn(Relay, undefined, { shutdown: 'kill' })).tell.poll('x');
-      await sleep(5_000);
-      const sent = await feed.ask.progress();
-      expect(sent).toBeLessThan(120);
-      expect(await outcomeOf(feed.ask.touch())).toBe('TROUPE_ASK_TIMEOUT');
-      await system.entity(Feed, 'y').ask.other();
+      reader.tell.stall(20_000);
+      let told = 0;
+      async function produce(): Promise<void> {
+        for (; told < 200; told++, await sleep(20)) {
+          const [ref, tell] = send(system, told);
+          await ref.room();
+          tell();
+        }
+      }
+      const producing = produce();
+      await sleep(15_000);
+      expect(told).toBeLessThan(120);
+      expect(send(system, -1)[1]).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
+      // Other handlers are not affected.
+      system.entity(Feed, 'y').tell.touch();
+      expect(await system.entity(Feed, 'y').ask.touch()).toBe(2);
+      await producing;
       await sleep(10_000);
-      expect([await feed.ask.progress(), await last]).toEqual([sent, 200]);
-      await sleep(1_000);
       expect(await takenBy(reader)).toEqual({ x: upTo(200) });
     });
   });
 
-  it.each(['entity', 'publishing', 'through an actor', 'through an entity'] as const)(
-    'can ask the paused entity for each item: %s',
+  it.each(['main', 'n1'])('that is stuck pauses an actor on %s that tells or awaits room()', async (node) => {
+    await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
+      const [ticker, looper] = await Promise.all([0, 1].map(() => system.spawn(Producer, undefined, { node })));
+      reader.tell.stall(20_000);
+      looper?.tell.loop(100);
+      for (let n = 0; n < 100; n++, await sleep(10)) ticker?.tell.one();
+      await sleep(15_000);
+      expect(await system.entity(Feed, 'x').ask.sent()).toBeLessThan(120);
+      await sleep(30_000);
+      expect(await takenBy(reader)).toEqual({ x: upTo(200) });
+    });
+  });
+
+  it('can tell the handler that publishes to it', async () => {
+    const taken = await run([{ place, echoes: true }], async ({ system, sleep, readers: [reader] }) => {
+      reader.tell.stall(1_000);
+      await sleep(100);
+      for (let n = 0; n < 150; n++) system.entity(Feed, 'x').tell.heavy();
+      await sleep(20_000);
+      return await reader.ask.taken();
+    });
+    expect(taken).toEqual({ x: upTo(150), y: upTo(150) });
+  });
+
+  it.each(['entity', 'through an actor', 'through an entity'] as const)(
+    'can ask the entity for each item: %s',
     async (asks) => {
       const taken = await run([{ place, asks }], async ({ system, sleep, readers: [reader] }) => {
         await system.spawn(Relay, undefined, { offer: 'relay' });
         reader.tell.stall(1_000);
         await sleep(100);
         for (let n = 0; n < 150; n++) system.entity(Feed, 'x').tell.heavy();
-        // A deadlock that was broken for each item would take longer.
         await sleep(12_000);
         return await reader.ask.taken();
       });
-      expect(taken).toEqual({ x: upTo(150), ...(asks === 'publishing' && { confirmed: upTo(150) }) });
+      expect(taken).toEqual({ x: upTo(150) });
     },
   );
 
-  it('can await room() on the paused entity, when its own node has more tells pending than room() allows', async () => {
+  it('can await room() on the entity, when its own node has more tells pending than room() allows', async () => {
     const taken = await run([{ place, awaitsRoom: true }], async ({ system, sleep, readers: [reader] }) => {
       reader.tell.flood(17_000);
       await sleep(30_000);
@@ -375,92 +431,37 @@ describe('a subscriber that is behind', () => {
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(50), y: upTo(50) });
   });
 
-  it('makes a producer wait in room()', async () => {
-    const { system, feed } = await stalled(FOREVER);
-    let told = 0;
-    const produce = async (): Promise<void> => {
-      for (; told < 20_000; told++) await feed.room().then(() => (told < 100 ? feed.tell.heavy() : feed.tell.tiny()));
-    };
-    produce().catch(() => {});
-    await system.advance(5_000);
-    expect(told).toBeLessThan(20_000);
-    expect(await feed.ask.progress()).toBeLessThan(120);
-    told = Number.POSITIVE_INFINITY;
+  it('fails the tells that exceed the last limit, and reports each', async () => {
+    const { system, feed, after } = await stalled(FOREVER);
+    for (let n = 0; n < 1_000; n++) feed.tell.heavy();
+    const sent = await after(1_000, feed.ask.sent());
+    expect(sent).toBeLessThan(1_000);
+    expect(system.logs.filter(({ text }) => text === 'a tell to an entity failed')).toHaveLength(1_000 - sent);
   });
 
-  it('pauses the tells to a read-only handler', async () => {
-    const { system, reader, feed, after } = await stalled(5_000);
-    let count = 0;
-    system.subscribe(ITEMS, () => count++);
-    for (let n = 0; n < 200; n++) feed.tell.heavyRead(n);
-    await system.advance(4_000);
-    expect(count).toBeLessThan(120);
-    await system.advance(2_000);
-    expect(await after(1, takenBy(reader))).toEqual({ x: upTo(200) });
-  });
-
-  it('keeps an entity paused that is passivated between its tells', async () => {
-    const { system, feed } = await stalled(100 * FOREVER);
-    for (let n = 0; n < 150; n++) {
-      feed.tell.heavy();
-      await system.advance(n > 40 && n < 60 ? 200_000 : 1);
-    }
-    const other = await stalled(FOREVER);
-    for (let n = 0; n < 150; n++) {
-      other.feed.tell.heavy();
-      await other.system.advance(1);
-    }
-    expect(await feed.ask.progress()).toBe(await other.feed.ask.progress());
-  });
-
-  it.each(['close', 'drain'] as const)('does not make a %s lose the tells that wait', async (stop) => {
+  it.each(['close', 'drain'] as const)('does not make a %s lose the tells that were accepted', async (stop) => {
     const { system, feed, entities, disk, after } = await stalled(FOREVER);
     for (let n = 0; n < 400; n++) feed.tell.heavy();
     feed.tell.touch();
     await system.advance(1_000);
     if (stop === 'close') expect(await after(1, outcomeOf(entities.close()))).toBe('done');
     else await after(10_000, system.drain(8_000));
-    expect(system.logs.filter(({ text }) => text?.startsWith('dropping what entities publish'))).toHaveLength(1);
     const { ask } = (await start([Feed], { disk })).system.entity(Feed, 'x');
     expect([await ask.sent(), await ask.touch()]).toEqual([400, 2]);
   });
 });
 
-it('a cycle through two paused entities is broken', async () => {
-  const { system, after } = await start([Feed]);
-  const keys = ['x', 'y'];
-  for (const pair of [keys, keys.toReversed()])
-    (await system.spawn(Partner, pair as [string, string], { mailbox: { capacity: 1 } })).tell.stall(500);
-  await system.advance(1);
-  for (const key of keys) for (let n = 0; n < 100; n++) system.entity(Feed, key).tell.heavyOn(key);
-  await system.advance(5_000);
-  expect(await after(1, Promise.all(keys.map((key) => system.entity(Feed, key).ask.touch())))).toEqual([101, 101]);
-});
-
-it('the tells that wait move with their shard', async () => {
-  const taken = await run([{ place: 'b/main' }], async ({ system, sleep, readers: [reader] }) => {
+it('a producer continues when the node of the entity or the subscriber is gone', async () => {
+  await run([{ place: 'b/main' }], async ({ system, sleep, readers: [reader], stopB }) => {
     const feed = system.entity(Feed, 'x');
-    reader.tell.stall(60_000);
-    await sleep(100);
-    for (let n = 0; n < 200; n++) feed.tell.heavy();
-    await sleep(5_000);
-    await system.removeNode('n1');
-    expect(await feed.ask.progress()).toBeLessThan(200);
-    expect(await feed.ask.sent(undefined, LONG)).toBe(200);
-    await sleep(1_000);
-    return await takenBy(reader);
+    reader.tell.stall(FOREVER);
+    for (const [round, remove] of [() => system.removeNode('n1'), stopB].entries()) {
+      await sleep(100);
+      for (let n = 0; n < 100; n++) feed.tell.heavy();
+      await sleep(2_000);
+      expect(() => feed.tell.heavy()).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
+      await Promise.all([feed.room(), remove()]);
+      expect(await feed.ask.sent(undefined, LONG)).toBe(100 * (round + 1));
+    }
   });
-  expect(taken['x']?.toSorted((a, b) => a - b)).toEqual(upTo(200));
-});
-
-it('the tells that wait outlive the process that sent them', async () => {
-  const counts = await run([{ place: 'a/main' }, { place: 'b/main' }], async ({ system, sleep, readers, stopB }) => {
-    readers[0].tell.stall(60_000);
-    readers[1]?.tell.flood(1);
-    await sleep(5_000);
-    await stopB();
-    await sleep(90_000);
-    return [await system.entity(Feed, 'x').ask.touch(), await takenBy(readers[0])];
-  });
-  expect(counts).toEqual([2, { x: upTo(150) }]);
 });

@@ -11,7 +11,7 @@ const SYSTEM = { nodes: 3, logLevel: 'error' } as const;
 
 const hasRequests = ({ actors, channels }: SystemSnapshot): boolean =>
   [...actors.flatMap(({ mailbox }) => mailbox), ...channels.flatMap(({ messages }) => messages)].filter(
-    (message) => message.type !== 'control' && 'kind' in message && message.kind === 'request',
+    (message) => 'kind' in message && message.kind === 'request',
   ).length > 10;
 
 it.each(['memory', 'disk'])('runs each call once, in %s', { timeout: 60_000 }, async (medium) => {

@@ -233,7 +233,7 @@ describe.each([
     ['one member accepts an edit for all', edited, { replayLog: true }, 190],
   ])('while a member stays down, %s', async (_, after, storage, total) => {
     const { run, deploy } = group('abcd');
-    const withOwnBonus = { ...after, bonus: after.add as Handlers[string] };
+    const withOwnBonus = { ...after, bonus: after['add'] as Handlers[string] };
     await run(withBonus(free), async (world) => {
       world.kill('d');
       await apart(world, 'c', 'abc', async () => {

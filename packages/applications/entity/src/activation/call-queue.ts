@@ -1,7 +1,6 @@
 /**
  * The calls and jobs of one entity that have not started. A read starts as soon as the entity is active. Other work also
  * waits for the running handler, for the save of a counted attempt, and while the store or the outbox is congested.
- * A plain tell also waits while a full topic has paused the entity, and so does the queue behind it.
  */
 
 import { assert } from '@troupe/protocol';
@@ -25,8 +24,6 @@ export class CallQueue {
   private queue: Fifo<Work> | undefined = undefined;
   /** The calls that join the queue when the inbox's postponed messages have done so. */
   private following: Work[] | undefined = undefined;
-  /** Whether tells to read-only handlers join the queue, because an earlier one had to. */
-  private queuesReads = false;
   private awaitsSlice = false;
   private wakeUps: WakeUps | undefined = undefined;
   /** A counted attempt, until its handler has finished. */
@@ -85,17 +82,9 @@ export class CallQueue {
     }
     while (this.queue !== undefined && this.canWrite && !this.yieldsThread()) {
       const work = this.queue.shift();
-      if (work === undefined) {
-        this.queue = undefined;
-        this.queuesReads = false;
-      } else if (this.isPaused(work)) return this.queue.unshift(work);
+      if (work === undefined) this.queue = undefined;
       else this.execute(work);
     }
-  }
-
-  /** Frees the queued calls whose callers have given up. */
-  dropCancelled(): void {
-    this.queue?.retain((work) => !work.isCancelled());
   }
 
   /** Saves the entity, and then calls `run` before all other queued work. */
@@ -153,10 +142,6 @@ export class CallQueue {
     );
   }
 
-  private isPaused(work: Work): boolean {
-    return work.isTell && this.activation.surroundings.pauses.holds(this.activation);
-  }
-
   /** Returns whether the node's time slice is used up. If so, the entity runs again in a later one. */
   private yieldsThread(): boolean {
     const { slice } = this.activation.surroundings.invoker;
@@ -177,14 +162,11 @@ export class CallQueue {
     const handler = activation.type.handlers.get(kind);
     if (handler?.mode === 'stream')
       activation.read(work, kind, () => activation.surroundings.streams.open(activation, kind, handler, work));
-    else if (handler?.mode === 'read') {
-      const run = (): void => activation.read(work, kind, (ctx) => runOnCopy(kind, handler, ctx.own(payload), ctx));
-      if (work.isTell && (this.queuesReads ||= this.isPaused(work) || activation.outputs.isCongested))
-        this.enqueue({ ...work, run });
-      else run();
-    } else if (activation.contents.inbox?.isPostponed && activation.type.hooks.followsMessages?.(kind))
+    else if (handler?.mode === 'read')
+      activation.read(work, kind, (ctx) => runOnCopy(kind, handler, ctx.own(payload), ctx));
+    else if (activation.contents.inbox?.isPostponed && activation.type.hooks.followsMessages?.(kind))
       (this.following ??= []).push(work);
-    else if (this.queue === undefined && this.canWrite && !this.isPaused(work)) this.execute(work);
+    else if (this.queue === undefined && this.canWrite) this.execute(work);
     else {
       this.enqueue(work);
       if (work.origin?.chain !== undefined) activation.surroundings.deadlocks.watch(activation, work);

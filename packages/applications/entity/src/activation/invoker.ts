@@ -58,8 +58,9 @@ export class Invoker {
   invoke(invocation: Invocation): void {
     const { gate, kind } = invocation;
     const run = (): unknown => invocation.run();
-    gate.isTell = invocation.work.isTell;
     gate.handler = gate.activation.type.handlers.get(kind);
+    gate.kind = gate.handler === undefined ? '' : kind;
+    gate.cannotRetry = invocation.work.cannotRetry || gate.handler === undefined;
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     this.slice.beginCall(gate.activation.type.timeout);

@@ -11,7 +11,6 @@ import type { Deadlocks } from './deadlocks.ts';
 import type { EntityStreams } from './entity-streams.ts';
 import type { Invoker } from './invoker.ts';
 import type { LastingWork } from './lasting-work.ts';
-import type { TopicPauses } from './topic-pauses.ts';
 
 /** What an activation needs from its node. */
 export interface Surroundings {
@@ -34,7 +33,6 @@ export interface Surroundings {
   readonly invoker: Invoker;
   readonly streams: EntityStreams;
   readonly deadlocks: Deadlocks;
-  readonly pauses: TopicPauses;
   readonly codeWaits: CodeWaits;
   readonly lasting: LastingWork;
   readonly monitor: { onReminder(definition: string, milliseconds: number): void };

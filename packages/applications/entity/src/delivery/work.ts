@@ -11,8 +11,8 @@ export interface Work {
   readonly payload: unknown;
   readonly requestId: string | undefined;
   readonly origin: Origin | undefined;
-  /** Whether it is a plain tell. */
-  readonly isTell: boolean;
+  /** Whether a failure would lose a plain tell. */
+  readonly cannotRetry: boolean;
   readonly reply: DeferredReply | undefined;
   /** What a job does when it is its turn. */
   readonly run: ((work: Work) => void) | undefined;
@@ -58,7 +58,7 @@ export function job(run: Work['run'], answer: Work['answer'] = ignore, context?:
     payload: undefined,
     requestId: undefined,
     origin,
-    isTell: false,
+    cannotRetry: false,
     reply: undefined,
     run,
     isCancelled: never,
@@ -82,11 +82,6 @@ export class Fifo<T> {
   shift(): T | undefined {
     if (this.next.length === 0) [this.next, this.later] = [this.later.reverse(), this.next];
     return this.next.pop();
-  }
-
-  retain(keeps: (item: T) => boolean): void {
-    this.next = this.next.filter(keeps);
-    this.later = this.later.filter(keeps);
   }
 
   toArray(): T[] {

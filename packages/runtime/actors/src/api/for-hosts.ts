@@ -42,7 +42,6 @@ export type { PoolCounters } from '../kernel/stats.ts';
 export { type Timer, Timers } from '../kernel/timers.ts';
 export { checkResource, ResourceSet } from '../lifecycle/resource.ts';
 export { Shutdown } from '../lifecycle/shutdown.ts';
-export type { Bottleneck } from '../mailbox/bottleneck.ts';
 export { Names } from '../naming/names.ts';
 export { Receptionist, type RemoteOffers } from '../naming/receptionist.ts';
 export { Topics } from '../naming/topics.ts';

@@ -3,6 +3,7 @@
  */
 
 import type { AskRequest } from '../ask/ask-request.ts';
+import { RemoteAskRequest } from '../ask/pending-ask.ts';
 import { Flag } from '../cell/cell.ts';
 import type { Context } from '../cell/context.ts';
 
@@ -15,6 +16,10 @@ export function deferReply(ctx: Context): DeferredReply | undefined {
   if (askRequest !== undefined) cell.flags |= Flag.Deferred;
   return askRequest;
 }
+
+/** Returns the node of the caller, unless it is this one. */
+export const callerNodeOf = (reply: DeferredReply): number | undefined =>
+  reply instanceof RemoteAskRequest ? reply.node : undefined;
 
 /** If the value cannot be encoded, fails the ask rather than the member, which the rest of the group depends on. */
 export function replyOrFail(reply: DeferredReply | undefined, value: unknown): void {

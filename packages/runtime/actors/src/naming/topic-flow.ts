@@ -59,6 +59,8 @@ class Peer {
 }
 
 export class TopicFlow implements KernelListener {
+  /** Called when another node has paused a topic. An extension can pause its own senders under a name that it reserves. */
+  onPaused: ((topic: string, bottleneck: Bottleneck) => void) | undefined = undefined;
   private readonly kernel: Kernel;
   private readonly channel: Channel<FlowMessage>;
   private readonly quota: NodeQuota;
@@ -229,6 +231,7 @@ export class TopicFlow implements KernelListener {
     this.quota.take(node);
     const bottleneck = new Bottleneck((probe) => this.send(node, { ...probe, op: 'topic-probe', topic }));
     this.peerOf(node).paused.set(topic, { bottleneck, bytes: 0 });
+    this.onPaused?.(topic, bottleneck);
   }
 
   private onResume(node: number, topic: string): void {

@@ -1,0 +1,138 @@
+/**
+ * Backpressure from topics to the senders of plain tells.
+ *
+ * An entity never waits for a subscriber, which may be waiting for that entity. A plain tell has no caller that could retry
+ * it either, so its handler may publish into a full buffer. The handler is then *congested* until the buffer has drained.
+ * Further tells to it are held back where they are sent, like those to a full mailbox. A handler that calls a congested
+ * handler becomes congested too.
+ *
+ * Other nodes learn of it as a pause of a topic that is named after the handler. The deadlock probes of a paused actor
+ * therefore reach the subscriber.
+ */
+
+import { actorError, type Topic } from '@troupe/actors';
+import { type BareKernel, type Cell, type EntityAddress, Topics } from '@troupe/actors/host';
+import { type Bottleneck, TopicFlow } from '@troupe/actors/internal';
+import { Caller } from '@troupe/service-kit/internal';
+import { nameOf } from '../errors.ts';
+import type { OutputGate } from './output-gate.ts';
+
+/** Multiples of a buffer's limit. Senders are held back early, so that their tells do not make the asks between them fail. */
+const SHARE = { congested: 0.75, retried: 1, accepted: 8 } as const;
+/** The longest chain of congested handlers. Handlers that call each other would otherwise keep each other congested. */
+const DEPTH_MAX = 8;
+const PAUSE_NAME = /^troupe\/entity (\d) ([^/]+)\/(.*)$/s;
+
+interface Congestion {
+  readonly type: string;
+  /** The handler. It is empty for a hook, which a tell to any handler may cause. */
+  readonly kind: string;
+  /** The number of calls between the handler and the one that publishes. */
+  readonly depth: number;
+  readonly bottleneck: Bottleneck;
+  /** Whether the handler runs on this node. */
+  readonly isLocal: boolean;
+  /** Set in the next turn, so that a tell that follows `room()` does not throw. */
+  isEnforced: boolean;
+  /** The actors that the subscriber has been found to wait for. */
+  readonly exempt: WeakSet<Cell>;
+}
+
+export class TopicPressure {
+  private readonly kernel: BareKernel;
+  private readonly flow: TopicFlow;
+  private readonly congestions = new Set<Congestion>();
+
+  constructor(kernel: BareKernel) {
+    this.kernel = kernel;
+    this.flow = kernel.use(TopicFlow);
+    this.flow.onPaused = (name, bottleneck) => {
+      const [, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
+      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isLocal: false });
+    };
+  }
+
+  /** Implements `ctx.publish`. @throws TROUPE_VALUE_REFUSED, TROUPE_MAILBOX_FULL */
+  publish<T>(gate: OutputGate, topic: Topic<T>, payload: T): void {
+    const { kernel } = this;
+    const topics = kernel.use(Topics);
+    const [crowded] = topics.overflows(topic, SHARE.congested);
+    if (crowded !== undefined) {
+      this.congest(gate, crowded.bottleneck, 0);
+      const [full] = topics.overflows(topic, gate.isHolding && gate.cannotRetry ? SHARE.accepted : SHARE.retried);
+      if (full !== undefined) throw cannotPublish(gate, topic.name, full.reason);
+    }
+    // An entity can be on any node, so the first copy removes the marks of `share`.
+    const { bytes, publish } = topics.prepare(topic, kernel.copy(payload, 'payload'));
+    gate.publishedBytes += bytes;
+    gate.send(() => Caller.outside(publish));
+  }
+
+  /** Called when a handler asks or tells an entity. */
+  onNestedCall(gate: OutputGate, type: string, kind: string): void {
+    const found = this.find(type, kind);
+    if (found !== undefined && found.depth < DEPTH_MAX) this.congest(gate, found.bottleneck, found.depth + 1);
+  }
+
+  /** Called when this node answers a call from another node. */
+  onAnswer(node: number, type: string, kind: string): void {
+    if (this.congestions.size === 0) return;
+    for (const each of this.congestions)
+      if (each.isLocal && concerns(each, type, kind))
+        this.flow.pause(node, `troupe/entity ${each.depth} ${type}/${each.kind}`, each.bottleneck);
+  }
+
+  /** Pauses the actor that tells a congested handler. @throws TROUPE_MAILBOX_FULL outside an actor */
+  admitTell(type: string, key: string, kind: string): void {
+    const found = this.find(type, kind);
+    if (found === undefined) return;
+    const sender = this.kernel.current.cell();
+    if (sender !== undefined) return this.kernel.admission.blockOnRemote(sender, found.bottleneck);
+    if (!found.isEnforced) return;
+    const message = `Cannot send '${kind}' to ${nameOf(type, key)}: it leads to a topic whose subscriber is far behind. Await ref.room() before sending again, or give the subscriber another overflow rule.`;
+    throw actorError('TROUPE_MAILBOX_FULL', message, { type, key, kind });
+  }
+
+  /** Resolves after `pending` has, when no handler of the entity's type is congested. */
+  room({ definition: { name } }: EntityAddress, pending: () => Promise<void>): Promise<void> {
+    const { admission, current, probes } = this.kernel;
+    const ctx = current.context();
+    if (ctx === undefined)
+      return current.yieldingFirst(async () => {
+        await pending();
+        for (let found = this.find(name); found !== undefined; found = this.find(name))
+          await admission.room(found.bottleneck);
+      });
+    const waits = [...this.congestions]
+      .filter(({ type, exempt }) => type === name && !exempt.has(ctx.cell))
+      .map(({ bottleneck, exempt }) => probes.untilRoom(ctx, bottleneck).then(() => exempt.add(ctx.cell)));
+    return Promise.all([current.yieldingFirst(pending), ...waits]).then(() => {});
+  }
+
+  private find(type: string, kind?: string): Congestion | undefined {
+    if (this.congestions.size === 0) return undefined;
+    return this.congestions.values().find((each) => concerns(each, type, kind ?? each.kind));
+  }
+
+  private congest({ activation, kind, isHolding }: OutputGate, bottleneck: Bottleneck, depth: number): void {
+    const type = activation.type.name;
+    const isKnown = (each: Congestion): boolean => each.isLocal && concerns(each, type, kind);
+    if (isHolding && !this.congestions.values().some(isKnown))
+      this.add({ type, kind, depth, bottleneck, isLocal: true });
+  }
+
+  private add(cause: Omit<Congestion, 'isEnforced' | 'exempt'>): void {
+    const congestion: Congestion = { ...cause, isEnforced: false, exempt: new WeakSet() };
+    this.congestions.add(congestion);
+    this.kernel.host.turns.later(() => void (congestion.isEnforced = true));
+    cause.bottleneck.onClear(() => this.congestions.delete(congestion));
+  }
+}
+
+const concerns = (congestion: Congestion, type: string, kind: string): boolean =>
+  congestion.type === type && (congestion.kind === kind || congestion.kind === '');
+
+function cannotPublish({ label, activation: { type, key } }: OutputGate, topic: string, reason: string): Error {
+  const message = `${label} cannot publish on '${topic}': ${reason}. No subscriber received the payload. Retry the call after a delay, or give the subscriber another overflow rule.`;
+  return actorError('TROUPE_MAILBOX_FULL', message, { topic, type: type.name, key });
+}
