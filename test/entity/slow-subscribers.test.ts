@@ -31,6 +31,7 @@ const Feed = defineEntity(import.meta, 'Feed', {
     },
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
+    quote: (state, text: string, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, text]),
     heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
     relay: (_state, key: string, ctx): Promise<number> => ctx.entity(Feed, key).ask.touch(undefined, LONG),
     other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
@@ -89,7 +90,10 @@ const Front = defineEntity(import.meta, 'Front', {
 
 const SavedFront = defineEntity(import.meta, 'SavedFront', {
   init: () => ({}),
-  on: { tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy() },
+  on: {
+    tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy(),
+    forwards: (_state, text: string, ctx) => ctx.tell(Feed, 'x').quote(text),
+  },
 });
 
 const Greeter = defineEntity(import.meta, 'Greeter', {
@@ -409,7 +413,7 @@ it('an entity whose save is slow does not pile up what it publishes', async () =
 
 describe('a subscriber that is behind', () => {
   async function stalled(delay: number, habits: Habits = {}) {
-    const kit = await start([Feed]);
+    const kit = await start([Feed, SavedFront]);
     const reader = await kit.system.spawn(Reader, habits, { mailbox: { capacity: 1 }, shutdown: 'kill' });
     await reader.ask.taken();
     reader.tell.stall(delay);
@@ -431,10 +435,18 @@ describe('a subscriber that is behind', () => {
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(50), y: upTo(50) });
   });
 
+  it('gets a burst of plain tells that another entity forwards as saved tells', async () => {
+    const { system, reader, feed, after } = await stalled(5_000);
+    for (let n = 0; n < 100; n++) feed.tell.heavy();
+    for (let n = 0; n < 300; n++) system.entity(SavedFront, 'f').tell.forwards(PADDING);
+    await system.advance(10_000);
+    expect(await after(1, takenBy(reader))).toEqual({ x: upTo(400) });
+  });
+
   it('fails the tells that exceed the last limit, and reports each', async () => {
     const { system, feed, after } = await stalled(FOREVER);
     for (let n = 0; n < 1_000; n++) feed.tell.heavy();
-    const sent = await after(1_000, feed.ask.sent());
+    const sent = Number(await after(1_000, feed.ask.sent()));
     expect(sent).toBeLessThan(1_000);
     expect(system.logs.filter(({ text }) => text === 'a tell to an entity failed')).toHaveLength(1_000 - sent);
   });

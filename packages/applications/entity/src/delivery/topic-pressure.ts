@@ -46,10 +46,10 @@ export class TopicPressure {
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
     this.flow = kernel.use(TopicFlow);
-    this.flow.onPaused = (name, bottleneck) => {
+    this.flow.watchPauses((name, bottleneck) => {
       const [, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
       if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isLocal: false });
-    };
+    });
   }
 
   /** Implements `ctx.publish`. @throws TROUPE_VALUE_REFUSED, TROUPE_MAILBOX_FULL */

@@ -11,7 +11,7 @@ export interface Work {
   readonly payload: unknown;
   readonly requestId: string | undefined;
   readonly origin: Origin | undefined;
-  /** Whether a failure would lose a plain tell. */
+  /** Whether a failure could lose a plain tell. */
   readonly cannotRetry: boolean;
   readonly reply: DeferredReply | undefined;
   /** What a job does when it is its turn. */

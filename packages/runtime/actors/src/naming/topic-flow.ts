@@ -58,9 +58,9 @@ class Peer {
   readonly postponed = new Set<string>();
 }
 
+/** One node's accounts of the payloads that it has sent, and of the pauses in both directions. */
 export class TopicFlow implements KernelListener {
-  /** Called when another node has paused a topic. An extension can pause its own senders under a name that it reserves. */
-  onPaused: ((topic: string, bottleneck: Bottleneck) => void) | undefined = undefined;
+  private onPaused: ((topic: string, bottleneck: Bottleneck) => void) | undefined = undefined;
   private readonly kernel: Kernel;
   private readonly channel: Channel<FlowMessage>;
   private readonly quota: NodeQuota;
@@ -174,6 +174,15 @@ export class TopicFlow implements KernelListener {
       peer.pausing.delete(topic);
       this.send(node, { op: 'topic-resume', topic });
     });
+  }
+
+  /**
+   * Calls one listener for each pause by another node, beginning with the current ones. An extension can thus pause its
+   * own senders, under a topic name that it reserves.
+   */
+  watchPauses(listener: (topic: string, bottleneck: Bottleneck) => void): void {
+    this.onPaused = listener;
+    for (const { paused } of this.peers.values()) for (const [topic, each] of paused) listener(topic, each.bottleneck);
   }
 
   /** Returns the bottleneck that a subscriber's full mailbox is, until it has drained. */
