@@ -8,6 +8,8 @@
  *
  * Other nodes learn of it as a pause of a topic that is named after the handler. The deadlock probes of a paused actor
  * therefore reach the subscriber.
+ *
+ * A backlog of an entity's own tells spreads in the same way, but it only delays `room()`.
  */
 
 import { actorError, type Topic } from '@troupe/actors';
@@ -21,7 +23,7 @@ import type { OutputGate } from './output-gate.ts';
 const SHARE = { congested: 0.75, retried: 1, accepted: 8 } as const;
 /** The longest chain of congested handlers. Handlers that call each other would otherwise keep each other congested. */
 const DEPTH_MAX = 8;
-const PAUSE_NAME = /^troupe\/entity (\d) ([^/]+)\/(.*)$/s;
+const PAUSE_NAME = /^troupe\/(entity|backlog) (\d) ([^/]+)\/(.*)$/s;
 
 interface Congestion {
   readonly type: string;
@@ -30,6 +32,8 @@ interface Congestion {
   /** The number of calls between the handler and the one that publishes. */
   readonly depth: number;
   readonly bottleneck: Bottleneck;
+  /** Whether the cause is a backlog of tells, and not a topic. */
+  readonly isBacklog: boolean;
   /** Whether the handler runs on this node. */
   readonly isLocal: boolean;
   /** Set in the next turn, so that a tell that follows `room()` does not throw. */
@@ -47,8 +51,9 @@ export class TopicPressure {
     this.kernel = kernel;
     this.flow = kernel.use(TopicFlow);
     this.flow.watchPauses((name, bottleneck) => {
-      const [, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
-      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isLocal: false });
+      const [, cause, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
+      const isBacklog = cause === 'backlog';
+      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isBacklog, isLocal: false });
     });
   }
 
@@ -58,7 +63,7 @@ export class TopicPressure {
     const topics = kernel.use(Topics);
     const [crowded] = topics.overflows(topic, SHARE.congested);
     if (crowded !== undefined) {
-      this.congest(gate, crowded.bottleneck, 0);
+      this.congest(gate, { bottleneck: crowded.bottleneck, isBacklog: false }, 0);
       const [full] = topics.overflows(topic, gate.isHolding && gate.cannotRetry ? SHARE.accepted : SHARE.retried);
       if (full !== undefined) throw cannotPublish(gate, topic.name, full.reason);
     }
@@ -70,21 +75,26 @@ export class TopicPressure {
 
   /** Called when a handler asks or tells an entity. */
   onNestedCall(gate: OutputGate, type: string, kind: string): void {
-    const found = this.find(type, kind);
-    if (found !== undefined && found.depth < DEPTH_MAX) this.congest(gate, found.bottleneck, found.depth + 1);
+    if (this.congestions.size === 0) return;
+    for (const each of this.congestions)
+      if (concerns(each, type, kind) && each.depth < DEPTH_MAX) this.congest(gate, each, each.depth + 1);
+  }
+
+  /** Delays `room()` on the entities of a type, until the bottleneck has cleared. */
+  onBacklog(type: string, bottleneck: Bottleneck): void {
+    this.add({ type, kind: '', depth: 0, bottleneck, isBacklog: true, isLocal: true });
   }
 
   /** Called when this node answers a call from another node. */
   onAnswer(node: number, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
     for (const each of this.congestions)
-      if (each.isLocal && concerns(each, type, kind))
-        this.flow.pause(node, `troupe/entity ${each.depth} ${type}/${each.kind}`, each.bottleneck);
+      if (each.isLocal && concerns(each, type, kind)) this.flow.pause(node, pauseName(each), each.bottleneck);
   }
 
   /** Pauses the actor that tells a congested handler. @throws TROUPE_MAILBOX_FULL outside an actor */
   admitTell(type: string, key: string, kind: string): void {
-    const found = this.find(type, kind);
+    const found = this.find((each) => !each.isBacklog && concerns(each, type, kind));
     if (found === undefined) return;
     const sender = this.kernel.current.cell();
     if (sender !== undefined) return this.kernel.admission.blockOnRemote(sender, found.bottleneck);
@@ -97,28 +107,33 @@ export class TopicPressure {
   room({ definition: { name } }: EntityAddress, pending: () => Promise<void>): Promise<void> {
     const { admission, current, probes } = this.kernel;
     const ctx = current.context();
+    const isOfType = ({ type }: Congestion): boolean => type === name;
     if (ctx === undefined)
       return current.yieldingFirst(async () => {
         await pending();
-        for (let found = this.find(name); found !== undefined; found = this.find(name))
+        for (let found = this.find(isOfType); found !== undefined; found = this.find(isOfType))
           await admission.room(found.bottleneck);
       });
     const waits = [...this.congestions]
-      .filter(({ type, exempt }) => type === name && !exempt.has(ctx.cell))
+      .filter((each) => isOfType(each) && !each.exempt.has(ctx.cell))
       .map(({ bottleneck, exempt }) => probes.untilRoom(ctx, bottleneck).then(() => exempt.add(ctx.cell)));
     return Promise.all([current.yieldingFirst(pending), ...waits]).then(() => {});
   }
 
-  private find(type: string, kind?: string): Congestion | undefined {
-    if (this.congestions.size === 0) return undefined;
-    return this.congestions.values().find((each) => concerns(each, type, kind ?? each.kind));
+  private find(matches: (each: Congestion) => boolean): Congestion | undefined {
+    return this.congestions.size === 0 ? undefined : this.congestions.values().find(matches);
   }
 
-  private congest({ activation, kind, isHolding }: OutputGate, bottleneck: Bottleneck, depth: number): void {
+  private congest(
+    { activation, kind, isHolding }: OutputGate,
+    { bottleneck, isBacklog }: Pick<Congestion, 'bottleneck' | 'isBacklog'>,
+    depth: number,
+  ): void {
     const type = activation.type.name;
-    const isKnown = (each: Congestion): boolean => each.isLocal && concerns(each, type, kind);
-    if (isHolding && !this.congestions.values().some(isKnown))
-      this.add({ type, kind, depth, bottleneck, isLocal: true });
+    const isKnown = (each: Congestion): boolean =>
+      each.isLocal && each.isBacklog === isBacklog && concerns(each, type, kind);
+    if (isHolding && this.find(isKnown) === undefined)
+      this.add({ type, kind, depth, bottleneck, isBacklog, isLocal: true });
   }
 
   private add(cause: Omit<Congestion, 'isEnforced' | 'exempt'>): void {
@@ -131,6 +146,9 @@ export class TopicPressure {
 
 const concerns = (congestion: Congestion, type: string, kind: string): boolean =>
   congestion.type === type && (congestion.kind === kind || congestion.kind === '');
+
+const pauseName = ({ isBacklog, depth, type, kind }: Congestion): string =>
+  `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${type}/${kind}`;
 
 function cannotPublish({ label, activation: { type, key } }: OutputGate, topic: string, reason: string): Error {
   const message = `${label} cannot publish on '${topic}': ${reason}. No subscriber received the payload. Retry the call after a delay, or give the subscriber another overflow rule.`;
