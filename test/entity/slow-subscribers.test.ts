@@ -8,7 +8,7 @@ import { RandomChooser, type SimulatedProcess } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
-import { start } from './fixtures/kit.ts';
+import { start, watch } from './fixtures/kit.ts';
 
 /** The overflow allowance of 8 MiB holds about 40 of these. */
 const PADDING = 'x'.repeat(100_000);
@@ -30,6 +30,7 @@ const Feed = defineEntity(import.meta, 'Feed', {
       for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
     },
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
+    nap: (_state, delay: number, ctx) => ctx.sleep(delay),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
     quote: (state, text: string, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, text]),
     heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
@@ -85,6 +86,7 @@ const Front = defineEntity(import.meta, 'Front', {
   on: {
     tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy(),
     asks: (_state, _none: undefined, ctx) => ctx.entity(Feed, 'x').ask.heavy(),
+    tiny: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').tiny(),
   },
 });
 
@@ -299,6 +301,22 @@ describe.each([
       await feed.ask.heavy();
       await sleep(500);
       expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 2) });
+    });
+  });
+
+  it("that is stuck keeps a producer in room() after a forwarder's backlog has drained", async () => {
+    await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
+      const [feed, front] = [system.entity(Feed, 'x'), system.entity(Front, 'f')];
+      reader.tell.stall(60_000);
+      feed.tell.nap(10_000);
+      for (let n = 0; n < 100; n++) feed.tell.heavy();
+      for (let n = 0; n < 5_000; n++) front.tell.tiny();
+      await sleep(5_000);
+      const room = watch(front.room());
+      await sleep(25_000);
+      expect([await feed.ask.sent(), room.outcome]).toEqual([5_100, 'pending']);
+      await sleep(40_000);
+      expect([await takenBy(reader), room.outcome]).toEqual([{ x: upTo(5_100) }, undefined]);
     });
   });
 

@@ -7,7 +7,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import { Bottleneck } from '@troupe/actors/internal';
 import { TopicPressure } from './topic-pressure.ts';
 
-/** For each sending type. `room()` waits from this number until half of it is left. */
+/** For each pair of types. `room()` waits from this number until half of it is left. */
 const PENDING_MAX = 4_096;
 
 interface Backlog {
@@ -23,12 +23,13 @@ export class ForwardedTells {
     this.pressure = kernel.use(TopicPressure);
   }
 
-  /** Counts a tell from an entity of this type, until the returned function is called. */
-  add(type: string): () => void {
-    const backlog = this.backlogs.get(type) ?? { pending: 0, bottleneck: undefined };
-    this.backlogs.set(type, backlog);
+  /** Counts a tell between entities of these types, until the returned function is called. */
+  add(sender: string, receiver: string): () => void {
+    const pair = `${sender}/${receiver}`;
+    const backlog = this.backlogs.get(pair) ?? { pending: 0, bottleneck: undefined };
+    this.backlogs.set(pair, backlog);
     if (++backlog.pending >= PENDING_MAX && backlog.bottleneck === undefined)
-      this.pressure.onBacklog(type, (backlog.bottleneck = new Bottleneck()));
+      this.pressure.onBacklog(sender, receiver, (backlog.bottleneck = new Bottleneck()));
     return () => {
       if (--backlog.pending > PENDING_MAX / 2) return;
       const { bottleneck } = backlog;

@@ -32,15 +32,21 @@ interface Congestion {
   /** The number of calls between the handler and the one that publishes. */
   readonly depth: number;
   readonly bottleneck: Bottleneck;
-  /** Whether the cause is a backlog of tells, and not a topic. */
+  /** Whether it began with a backlog of tells, and not with a topic. */
   readonly isBacklog: boolean;
+  /** The type to which the handler has sent that backlog, if it runs on this node. */
+  readonly receiver?: string | undefined;
   /** Whether the handler runs on this node. */
   readonly isLocal: boolean;
   /** Set in the next turn, so that a tell that follows `room()` does not throw. */
   isEnforced: boolean;
   /** The actors that the subscriber has been found to wait for. */
   readonly exempt: WeakSet<Cell>;
+  /** The nodes that have been paused. */
+  readonly nodes: Set<number>;
 }
+
+type Cause = Omit<Congestion, 'isEnforced' | 'exempt' | 'nodes'>;
 
 export class TopicPressure {
   private readonly kernel: BareKernel;
@@ -63,7 +69,7 @@ export class TopicPressure {
     const topics = kernel.use(Topics);
     const [crowded] = topics.overflows(topic, SHARE.congested);
     if (crowded !== undefined) {
-      this.congest(gate, { bottleneck: crowded.bottleneck, isBacklog: false }, 0);
+      this.congest(gate, { bottleneck: crowded.bottleneck, isBacklog: false, depth: 0 });
       const [full] = topics.overflows(topic, gate.isHolding && gate.cannotRetry ? SHARE.accepted : SHARE.retried);
       if (full !== undefined) throw cannotPublish(gate, topic.name, full.reason);
     }
@@ -76,20 +82,22 @@ export class TopicPressure {
   /** Called when a handler asks or tells an entity. */
   onNestedCall(gate: OutputGate, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
-    for (const each of this.congestions)
-      if (concerns(each, type, kind) && each.depth < DEPTH_MAX) this.congest(gate, each, each.depth + 1);
+    for (const each of this.congestions) {
+      const { bottleneck, isBacklog, depth } = each;
+      if (concerns(each, type, kind) && depth < DEPTH_MAX)
+        this.congest(gate, { bottleneck, isBacklog, depth: depth + 1, receiver: isBacklog ? type : undefined });
+    }
   }
 
   /** Delays `room()` on the entities of a type, until the bottleneck has cleared. */
-  onBacklog(type: string, bottleneck: Bottleneck): void {
-    this.add({ type, kind: '', depth: 0, bottleneck, isBacklog: true, isLocal: true });
+  onBacklog(type: string, receiver: string, bottleneck: Bottleneck): void {
+    this.add({ type, kind: '', depth: 0, bottleneck, isBacklog: true, receiver, isLocal: true });
   }
 
   /** Called when this node answers a call from another node. */
   onAnswer(node: number, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
-    for (const each of this.congestions)
-      if (each.isLocal && concerns(each, type, kind)) this.flow.pause(node, pauseName(each), each.bottleneck);
+    for (const each of this.congestions) if (each.isLocal && concerns(each, type, kind)) this.pause(node, each);
   }
 
   /** Pauses the actor that tells a congested handler. @throws TROUPE_MAILBOX_FULL outside an actor */
@@ -124,31 +132,36 @@ export class TopicPressure {
     return this.congestions.size === 0 ? undefined : this.congestions.values().find(matches);
   }
 
-  private congest(
-    { activation, kind, isHolding }: OutputGate,
-    { bottleneck, isBacklog }: Pick<Congestion, 'bottleneck' | 'isBacklog'>,
-    depth: number,
-  ): void {
+  private congest({ activation, kind, isHolding }: OutputGate, cause: Omit<Cause, 'type' | 'kind' | 'isLocal'>): void {
     const type = activation.type.name;
     const isKnown = (each: Congestion): boolean =>
-      each.isLocal && each.isBacklog === isBacklog && concerns(each, type, kind);
-    if (isHolding && this.find(isKnown) === undefined)
-      this.add({ type, kind, depth, bottleneck, isBacklog, isLocal: true });
+      each.isLocal && each.isBacklog === cause.isBacklog && concerns(each, type, kind);
+    if (isHolding && this.find(isKnown) === undefined) this.add({ ...cause, type, kind, isLocal: true });
   }
 
-  private add(cause: Omit<Congestion, 'isEnforced' | 'exempt'>): void {
-    const congestion: Congestion = { ...cause, isEnforced: false, exempt: new WeakSet() };
+  private add(cause: Cause, nodes: Iterable<number> = []): void {
+    const { type, depth, bottleneck } = cause;
+    const congestion: Congestion = { ...cause, isEnforced: false, exempt: new WeakSet(), nodes: new Set() };
+    // The senders of a backlog are waiting, so no call would bring them this congestion before their next burst.
+    const senders = depth < DEPTH_MAX ? [...this.congestions].filter(({ receiver }) => receiver === type) : [];
     this.congestions.add(congestion);
     this.kernel.host.turns.later(() => void (congestion.isEnforced = true));
-    cause.bottleneck.onClear(() => this.congestions.delete(congestion));
+    bottleneck.onClear(() => this.congestions.delete(congestion));
+    if (bottleneck.isClear) return;
+    for (const node of nodes) this.pause(node, congestion);
+    for (const sender of senders)
+      if (this.find((each) => each.type === sender.type && each.bottleneck === bottleneck) === undefined)
+        this.add({ ...sender, bottleneck, depth: depth + 1 }, sender.nodes);
+  }
+
+  private pause(node: number, { isBacklog, depth, type, kind, bottleneck, nodes }: Congestion): void {
+    nodes.add(node);
+    this.flow.pause(node, `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${type}/${kind}`, bottleneck);
   }
 }
 
 const concerns = (congestion: Congestion, type: string, kind: string): boolean =>
   congestion.type === type && (congestion.kind === kind || congestion.kind === '');
-
-const pauseName = ({ isBacklog, depth, type, kind }: Congestion): string =>
-  `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${type}/${kind}`;
 
 function cannotPublish({ label, activation: { type, key } }: OutputGate, topic: string, reason: string): Error {
   const message = `${label} cannot publish on '${topic}': ${reason}. No subscriber received the payload. Retry the call after a delay, or give the subscriber another overflow rule.`;
