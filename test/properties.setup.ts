@@ -3,7 +3,7 @@
  * shrinking can take hours. This time limit makes it fail with the smallest counterexample found so far.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Milliseconds. */
 const PROPERTY_MAX = 300_000;
@@ -16,4 +16,3 @@ fc.installGlobalPlugin(fc.interruptAfterTimeLimit(PROPERTY_MAX, { failOnInterrup
 
 // `scripts/test/resolver.ts` substitutes this module for fast-check.
 export * from 'fast-check';
-export default fc;

@@ -7,7 +7,7 @@ const UNTIL_MAX = 120_000;
  * @throws (rejects) on timeout, with `what` in the message.
  */
 export async function until(holds: () => unknown, what = 'it to hold'): Promise<void> {
-  for (const start = performance.now(); !(await holds()); ) {
+  for (const start = performance.now(); !(await holds());) {
     if (performance.now() - start > UNTIL_MAX) throw new Error(`Expected ${what} within ${UNTIL_MAX} ms: ${holds}`);
     await new Promise((resolve) => setTimeout(resolve, 5));
   }

@@ -139,7 +139,7 @@ async function warmUp(
   turn?: Turn,
 ): Promise<number> {
   let count = Math.min(COUNT_FIRST, countMax);
-  for (let spent = 0, done = 0, turnEnd = WARMUP_TURN_MILLISECONDS; ; ) {
+  for (let spent = 0, done = 0, turnEnd = WARMUP_TURN_MILLISECONDS; ;) {
     const outcome = verified(await run(count));
     spent += outcome.milliseconds;
     done += outcome.sent;
@@ -161,7 +161,7 @@ async function stayWarm(bench: Bench, count: number, turn?: Turn): Promise<void>
     idleSince = performance.now();
   }
   if (performance.now() - idleSince < COOLS_AFTER_MILLISECONDS) return;
-  for (let spent = 0; spent < SECOND_WARMUP_MILLISECONDS; ) spent += verified(await bench.run(count)).milliseconds;
+  for (let spent = 0; spent < SECOND_WARMUP_MILLISECONDS;) spent += verified(await bench.run(count)).milliseconds;
 }
 
 function verified(outcome: Outcome): Outcome {

@@ -3,8 +3,7 @@ import { Packr, REUSE_BUFFER_MODE } from 'msgpackr';
 import type { Message } from '../messages.ts';
 
 export type RingMessage =
-  | Message
-  | { readonly type: 'take' | 'request' | 'reply'; readonly id: number; readonly n: number };
+  Message | { readonly type: 'take' | 'request' | 'reply'; readonly id: number; readonly n: number };
 
 export interface FrameCodec<M> {
   /** Returns the position after the last byte. */

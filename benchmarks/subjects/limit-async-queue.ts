@@ -69,7 +69,7 @@ function counting(): Bench {
       const burst = new Burst(count, 1);
       counted = 0;
       const work = async () => {
-        for (let hasMore = true; hasMore; ) {
+        for (let hasMore = true; hasMore;) {
           hasMore = burst.slice(send);
           await new Promise<void>((resolve) => counter.tell(resolve));
         }

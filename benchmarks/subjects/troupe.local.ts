@@ -110,7 +110,7 @@ async function create(atOnce: number): Promise<Bench> {
   return {
     run: (count) =>
       tally.time(count, async () => {
-        for (let left = count; left > 0; ) {
+        for (let left = count; left > 0;) {
           const actors = new Array<RefOf<typeof Once>>(Math.min(atOnce, left));
           for (let i = 0; i < actors.length; i++) actors[i] = await system.spawn(Once);
           for (const actor of actors) actor.tell.inc(--left === 0);

@@ -69,7 +69,7 @@ export const Philosopher = defineActor(import.meta, 'Philosopher', {
   on: {
     /** Returns the number of meals that the arbitrator has counted by the end. */
     async dine({ seat, arbitrator }, meals: number) {
-      for (let eaten = 0; eaten < meals; ) {
+      for (let eaten = 0; eaten < meals;) {
         if (!(await arbitrator.ask.take(seat))) continue;
         eaten++;
         arbitrator.tell.release(seat);

@@ -169,7 +169,7 @@ function actors(kind: 'hit' | 'hitAsync'): Bench {
       // Wait until every player knows its successor, because messages from different senders are not ordered.
       await Promise.all(players.map((player, index) => player.ask.next(after(index))));
       for (const player of players) player.tell[kind](RALLY);
-      for (handled = 0; handled < sent; ) {
+      for (handled = 0; handled < sent;) {
         await world.sleep(LOOK_TICKS);
         handled = (await Promise.all(players.map((player) => player.ask.hits()))).reduce((sum, hits) => sum + hits, 0);
       }

@@ -148,7 +148,7 @@ async function activeBytes(command: ServerCommand): Promise<Bench> {
   return {
     async settle(milliseconds) {
       // Compiled code and connection buffers must exist before the baseline is taken.
-      for (const end = performance.now() + milliseconds; performance.now() < end; )
+      for (const end = performance.now() + milliseconds; performance.now() < end;)
         await server.increment(KEYS, IN_FLIGHT, cycle(IN_FLIGHT));
       before = server.memory();
       await server.increment(KEYS, IN_FLIGHT, newKey);

@@ -107,7 +107,7 @@ function played(draw: Draw, { operations, clients, calls, apply, spoilt }: Play)
   const running: (Running | undefined)[] = Array.from({ length: clients });
   const processes = running.map((_, client) => client);
   let isSpoilt = false;
-  for (let invoked = 0; invoked < operations || running.some((one) => one !== undefined); ) {
+  for (let invoked = 0; invoked < operations || running.some((one) => one !== undefined);) {
     const client = draw(clients);
     const one = running[client];
     if (one === undefined) {

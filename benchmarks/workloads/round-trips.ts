@@ -103,7 +103,7 @@ export function asleepBench(echo: Echo): Bench {
   });
   const askAfterPause = async (n: number) => {
     await new Promise(setImmediate);
-    for (const until = performance.now() + WARMING_PAUSE_MILLISECONDS; performance.now() < until; );
+    for (const until = performance.now() + WARMING_PAUSE_MILLISECONDS; performance.now() < until;);
     return echo.ask(n);
   };
   return { ...bench, warm: askBench({ ask: askAfterPause }, 1).run };

@@ -19,7 +19,7 @@ const [self, fault] = process.argv.slice(2) as [string, Fault];
 const [roster, key] = [await pbft.readRoster('roster.json'), await pbft.readKey(`${self}.private.json`)];
 const own = roster.replicas.find(({ name }) => name === self) as pbft.RosterEntry;
 const others = roster.replicas.filter((each) => each !== own);
-const transport = transportOf(key, own);
+const transport = transportOf(key);
 
 const frame = (kind: number, body = ''): Buffer => encodeFrames([{ kind, id: 0, body: Buffer.from(body) }]);
 const hello = (name: string): Buffer =>

@@ -19,8 +19,7 @@ export interface ElectionState {
 }
 
 export type ElectionMessage =
-  | { readonly kind: 'candidate'; readonly id: NodeId }
-  | { readonly kind: 'elected'; readonly id: NodeId };
+  { readonly kind: 'candidate'; readonly id: NodeId } | { readonly kind: 'elected'; readonly id: NodeId };
 
 export type Election = Shape<{
   /** The nodes in ring order, which is independent of the order of their ids. */

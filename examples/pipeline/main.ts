@@ -40,7 +40,7 @@ assert.ok(most > 0 && most <= WAITING_MAX, `Expected at most ${WAITING_MAX} wait
 // Code outside an actor cannot be paused. Sending to a full mailbox throws, and `room()` waits for free capacity.
 const near = await system.spawn(Consumer, undefined, { node: 'main' });
 let refusals = 0;
-for (let serial = 0; serial < 4 * CAPACITY; ) {
+for (let serial = 0; serial < 4 * CAPACITY;) {
   try {
     near.tell.item({ serial, text: 'from outside' });
     serial++;

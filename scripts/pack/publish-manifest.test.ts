@@ -30,7 +30,7 @@ describe('the manifest that is published', () => {
   it('keeps names, versions and dependencies, and nothing that serves development', () => {
     const published = publishManifest(MANIFEST);
     expect(published).toMatchObject({ name: '@troupe/a', sideEffects: false, dependencies: { '@troupe/b': '^0.1.0' } });
-    expect(published.engines).toEqual({ node: '>=24' });
+    expect(published.engines).toEqual({ node: '>=26' });
     expect(Object.keys(published)).not.toEqual(expect.arrayContaining(['scripts']));
     expect(JSON.stringify(published)).not.toMatch(/vitest|src\//);
   });

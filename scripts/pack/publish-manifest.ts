@@ -26,7 +26,7 @@ export function publishManifest(manifest: Manifest): PublishedManifest {
   );
   return {
     ...rest,
-    engines: { node: '>=24' },
+    engines: { node: '>=26' },
     exports: Object.fromEntries(entries),
     types: './dist/index.d.ts',
     typesVersions: { '*': Object.fromEntries(subpaths) },

@@ -47,7 +47,7 @@ function checkOne(
   expect('name', nameOfPackage(id), manifest.name);
   expect('version', packages[0]?.manifest.version, manifest.version);
   for (const [field, value] of Object.entries(SHARED)) expect(field, value, manifest[field as keyof typeof SHARED]);
-  // Packing adds it. Here it would make npm warn on an older Node.js, although the scripts run on the pinned one.
+  // Packing adds it.
   expect('engines', undefined, manifest.engines);
   expect('exports["."]', './src/index.ts', manifest.exports?.['.']);
   expect('exports["./internal/*"]', null, manifest.exports?.['./internal/*']);

@@ -24,7 +24,7 @@ onEveryHost('names and offers', {}, (stage) => {
       );
       // Keep the main node busy, so that it receives the binding and the lookup together.
       const busy = setInterval(() => {
-        for (const until = performance.now() + 5; performance.now() < until; );
+        for (const until = performance.now() + 5; performance.now() < until;);
       });
       expect(new Set(await Promise.all(found).finally(() => clearInterval(busy)))).toEqual(new Set([true]));
     });

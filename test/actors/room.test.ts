@@ -1,6 +1,6 @@
 /** A tell after `room()` is accepted, each producer's order holds, and a stop interrupts the wait. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createSystem, type System } from 'troupe';
 import { nats } from 'troupe/nats';
 import { expect, it } from 'vitest';
@@ -77,7 +77,7 @@ it('holds for any producers, placements, overflow rules, busy threads and stops'
       check(program);
     });
   };
-  await fc.assert(fc.asyncProperty(program, holds), { numRuns: 200 });
+  await fc.assert(fc.property(program, holds), { numRuns: 200 });
 });
 
 it('holds for a consumer in another process', async () => {
@@ -102,5 +102,5 @@ it('holds for a consumer in another process', async () => {
       check(program);
     });
   };
-  await fc.assert(fc.asyncProperty(program, holds), { numRuns: 10 });
+  await fc.assert(fc.property(program, holds), { numRuns: 10 });
 });

@@ -1,6 +1,6 @@
 /** Generators of random values, both sendable ones (with shared parts and cycles) and unsendable ones. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const units = fc
   .array(fc.integer({ min: 0, max: 0xffff }), { maxLength: 6 })

@@ -1,5 +1,5 @@
 /** Every path delivers what a message delivers, or rejects the value as the manual says. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createSystem, move, type RefOf, type System, share } from 'troupe';
 import * as dht from 'troupe/dht';
 import * as paxos from 'troupe/paxos';
@@ -52,13 +52,16 @@ const plain: fc.Arbitrary<unknown> = fc.noBias(fc.nat()).map((seed) => {
   return make(0);
 });
 
-const PLAIN = [new Uint8Array([...SECRET, 1, ...SECRET]).subarray(16, 17), ...fc.sample(plain, repetitions(240))];
+const PLAIN = [
+  new Uint8Array([...SECRET, 1, ...SECRET]).subarray(16, 17),
+  ...(await fc.sample(plain, { numRuns: repetitions(240) })),
+];
 /** Only the paths of an actor's values must accept these. The first two would never finish as trees. */
 const OTHERS = [
   graph(40),
   Object.assign([], { [2 ** 32 - 2]: 'last' }),
   new Box(new Date(5)),
-  ...fc.sample(sendable, repetitions(160)).filter((value) => value !== undefined),
+  ...(await fc.sample(sendable, { numRuns: repetitions(160) })).filter((value) => value !== undefined),
 ];
 const VALUES = [...PLAIN, ...OTHERS];
 const UNSENDABLE = [

@@ -63,7 +63,7 @@ it('reaches a worker that was removed and added again, without a failed call', {
       await system.removeNode('n1');
       await system.addNode('n1');
     });
-    for (const end = world.now + 300; world.now < end; ) expect(await failures(world, 'a')).toEqual([]);
+    for (const end = world.now + 300; world.now < end;) expect(await failures(world, 'a')).toEqual([]);
   }),
 );
 

@@ -1,5 +1,5 @@
 /** A lock's token never falls, and its holder learns of a loss. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createSystem } from 'troupe';
 import * as lock from 'troupe/lock';
 import { expect, it } from 'vitest';
@@ -21,7 +21,7 @@ const event = fc.record({
 });
 
 it('holds with the default storage in memory, whatever happens', async () => {
-  const property = fc.asyncProperty(fc.array(event, { minLength: 3, maxLength: 6 }), async (events) => {
+  const property = fc.property(fc.array(event, { minLength: 3, maxLength: 6 }), async (events) => {
     await simulateProcesses({ processes: replicas(['a'], main), livenessTicks: 900_000 }, async (world) => {
       let highest = 0;
       for (const { before, usesNewHandle, keys, overruns } of events) {

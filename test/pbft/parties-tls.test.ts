@@ -38,7 +38,7 @@ async function consortium() {
   const hello = (name: string, role = 'client'): Buffer =>
     frame(Kind.Hello, JSON.stringify({ version: 1, group: `Shared@${rosterId(roster)}`, name, role }));
   const port = ports[0] as number;
-  const dial = ({ key, entry }: Party): Socket => transportOf(key, entry).connect({ host, port }, () => {});
+  const dial = ({ key }: Party): Socket => transportOf(key).connect({ host, port }, () => {});
   return { a, b, c, d, client, roster, port, start, attach, hello, dial };
 }
 
@@ -78,7 +78,7 @@ describe('parties over TLS', { timeout: 120_000 }, () => {
     await using ingress = createServer().listen(0, 'localhost');
     await once(ingress, 'listening');
     const { port } = ingress.address() as AddressInfo;
-    transportOf(key, entry)
+    transportOf(key)
       .connect({ host: 'localhost', port }, () => {})
       .on('error', () => {});
     const [socket] = await once(ingress, 'connection');

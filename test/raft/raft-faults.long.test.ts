@@ -107,7 +107,7 @@ it.skipIf(!hasNatsServer())(
     const history = load.recorder.history();
 
     const stored = new Set<string>();
-    for (let from: string | null = 'once/'; from !== null; ) {
+    for (let from: string | null = 'once/'; from !== null;) {
       const page: Awaited<ReturnType<typeof store.range>> = await store.range({ from, to: 'once0' }, PATIENT);
       for (const { key } of page.entries) stored.add(key);
       from = page.next;

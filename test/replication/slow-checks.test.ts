@@ -84,7 +84,7 @@ export const OneAtATime = raft.defineRaft(import.meta, 'OneAtATime', {
     snapshots.runningMax = Math.max(snapshots.runningMax, ++snapshots.running);
     try {
       snapshots.onBegun();
-      for (const end = performance.now() + 100; performance.now() < end; ) yield;
+      for (const end = performance.now() + 100; performance.now() < end;) yield;
       return [bytes];
     } finally {
       snapshots.running--;
@@ -120,7 +120,7 @@ class SlowRow {
 registerClass('slow-checks/SlowRow', SlowRow, {
   encode({ id }) {
     encoded.add(id);
-    for (const end = performance.now() + 20; performance.now() < end; );
+    for (const end = performance.now() + 20; performance.now() < end;);
     return id;
   },
   decode: (id) => new SlowRow(id),

@@ -63,7 +63,7 @@ function group(core: Core<any>, options: object, bytesPerTick: number, stateByte
     return found;
   }
   function runUntil(isDone: () => boolean, ticksMax: number): boolean {
-    for (const end = world.now + ticksMax; world.now < end; ) {
+    for (const end = world.now + ticksMax; world.now < end;) {
       if (isDone()) return true;
       const now = ++world.now as never;
       for (const { self, link, timers, driver } of members) {

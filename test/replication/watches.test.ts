@@ -1,6 +1,6 @@
 /** Many watches of one key-value store, compared with the list of the writes, under kills and pauses. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createSystem } from 'troupe';
 import { ticks } from 'troupe/protocol';
 import type { KeyValueChange, KeyValueStore, WatchOptions } from 'troupe/raft';
@@ -87,8 +87,8 @@ async function exercise(store: KeyValueStore, { watchers, steps }: Plan): Promis
   return ends;
 }
 
-describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', (engine) => {
-  it.each(fc.sample(plan, { seed: 1, numRuns: repetitions(4) }).map((each, seed) => [seed, each] as const))(
+describe.each(['raft', 'paxos', 'pbft'] as const)('the watches on %s', async (engine) => {
+  it.each((await fc.sample(plan, { seed: 1, numRuns: repetitions(4) })).map((each, seed) => [seed, each] as const))(
     'each see their changes once and in order, or fail as compacted (seed %i)',
     async (seed, chosen) =>
       void (await simulateProcesses(

@@ -107,7 +107,7 @@ describe('in a cluster', () => {
         notify();
         await new Promise(() => {});
       });
-      for (let isTorn = true; isTorn; ) {
+      for (let isTorn = true; isTorn;) {
         world.kill('b');
         world.disk('b').wipe();
         isTorn = false;

@@ -39,7 +39,7 @@ export class ManualClock implements Scheduler {
   }
 
   advance(delay: number): void {
-    for (const end = this.#now + delay; this.#step(end); );
+    for (const end = this.#now + delay; this.#step(end););
   }
 
   /** Like `advance`, for code that uses promises. `settle` must wait for their reactions. */

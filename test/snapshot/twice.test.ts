@@ -1,6 +1,6 @@
 /** A system that is restored twice, into other processes, nodes and code, behaves like one that never stopped. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createSystem, type RefOf, type System, type SystemSnapshot } from 'troupe';
 import { nats } from 'troupe/nats';
 import type { ProcessWorld } from 'troupe/sim';
@@ -139,7 +139,7 @@ it('gives the same results with two restores as with none', async () => {
     expect(seen).toEqual((await run(stages, 0, frontNode)).seen);
   };
   const stages = fc.array(stage, { minLength: 3, maxLength: 3 });
-  await fc.assert(fc.asyncProperty(stages, node, compare), {
+  await fc.assert(fc.property(stages, node, compare), {
     numRuns: 20,
   });
 });

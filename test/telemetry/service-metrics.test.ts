@@ -29,7 +29,7 @@ async function instrumented(options?: TelemetryOptions) {
   async function run<T>(promise: Promise<T>): Promise<T> {
     let isSettled = false;
     void Promise.allSettled([promise]).then(() => (isSettled = true));
-    for (await system.settle(); !isSettled; ) await system.advance(5);
+    for (await system.settle(); !isSettled;) await system.advance(5);
     return await promise;
   }
   /** Returns the series of one service, without the prefix and the labels that they share. */

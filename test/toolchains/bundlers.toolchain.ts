@@ -6,7 +6,7 @@ import { OUTPUT, Project, tool, WITH_RAFT } from './project.fixture.ts';
 
 const esbuild = (options: object) => `
   import { build } from 'esbuild';
-  const options = { entryPoints: ['src/main.ts'], bundle: true, platform: 'node', target: 'node24', outdir: 'dist' };
+  const options = { entryPoints: ['src/main.ts'], bundle: true, platform: 'node', target: 'node26', outdir: 'dist' };
   await build({ ...options, ...${JSON.stringify(options)}, plugins: [troupePlugin.esbuild()] });`;
 
 const vite = (ssr: object) => `
@@ -17,7 +17,7 @@ const vite = (ssr: object) => `
 const webpack = (options: object) => `
   import { promisify } from 'node:util';
   import webpack from 'webpack';
-  const options = { entry: './src/main.ts', target: 'node24', mode: 'production', optimization: { minimize: false } };
+  const options = { entry: './src/main.ts', target: 'node26', mode: 'production', optimization: { minimize: false } };
   const compiler = webpack({ ...options, cache: true, ...${JSON.stringify(options)}, plugins: [troupePlugin.webpack()] });
   for (const _ of [1, 2]) {
     const stats = await promisify(compiler.run.bind(compiler))();

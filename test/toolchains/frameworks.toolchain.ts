@@ -15,7 +15,7 @@ interface Api {
 }
 
 const GUIDE = readFileSync(join(ROOT, 'docs/guides/web-frameworks.md'), 'utf8');
-const COMMON = ['@orpc/server@1', '@orpc/openapi@1', '@orpc/client@1', 'typescript@5', '@types/node@24'];
+const COMMON = ['@orpc/server@1', '@orpc/openapi@1', '@orpc/client@1', 'typescript@5', '@types/node@26'];
 
 /** Returns the backend and one more file of the guide. */
 const recipe = (name: string): Files =>

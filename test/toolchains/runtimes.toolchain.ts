@@ -1,10 +1,10 @@
-/** Bun and the next Node.js come from their npm packages. The test of Deno is skipped unless it is on the PATH. */
+/** Bun and the oldest supported Node.js come from their npm packages. The test of Deno is skipped unless it is on the PATH. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, inject, test } from 'vitest';
 import { NPM_INSTALL, OUTPUT, Project, program, ROOT, tool, WITH_RAFT } from './project.fixture.ts';
 
-const NEXT_NODE = '26.15.1';
+const OLDEST_NODE = '26.0.0';
 
 const has = (runtime: string): boolean => spawnSync(runtime, ['--version']).status === 0;
 
@@ -20,7 +20,7 @@ const HANG = `
 
 test.each([
   { name: 'bun', version: '1.5.0', files: program('.ts') },
-  { name: 'node', version: NEXT_NODE, files: WITH_RAFT },
+  { name: 'node', version: OLDEST_NODE, files: WITH_RAFT },
 ])('$name $version runs actors and tasks, and terminates a hung node', async ({ name, version, files }) => {
   const manifest = JSON.stringify({ type: 'module', allowScripts: { [name]: true } });
   const project = new Project(join(inject('installed'), name), { ...files, 'hang.ts': HANG, 'package.json': manifest });
@@ -32,10 +32,10 @@ test.each([
 });
 
 // The simulator replaces parts of Node.js, and uses private fields that any release of Node.js may change.
-test('the simulated Node.js passes its tests on the next Node.js', { tags: 'full' }, async () => {
+test('the simulated Node.js passes its tests on the oldest supported Node.js', { tags: 'full' }, async () => {
   const manifest = JSON.stringify({ type: 'module', allowScripts: { node: true } });
-  const project = new Project(join(inject('outside'), 'next-node'), { 'package.json': manifest });
-  await project.run(...NPM_INSTALL, `node@${NEXT_NODE}`);
+  const project = new Project(join(inject('outside'), 'oldest-node'), { 'package.json': manifest });
+  await project.run(...NPM_INSTALL, `node@${OLDEST_NODE}`);
   const node = join(project.folder, 'node_modules/.bin/node');
   const output = await project.run(node, tool('vitest/vitest.mjs'), 'run', '--root', ROOT, 'test/sim/node/');
   expect(output).toMatch(/Tests +\d+ passed/);

@@ -1,5 +1,5 @@
 /** Generated functions read generated events through races and wrappers, with restarts in between. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Flow } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { define, setUpUnder } from './fixtures/kit.ts';
@@ -70,7 +70,7 @@ it.each([
   ['reads every event once or is parked, whatever its races and wrappers are', anyRound],
 ])('a run %s', { timeout: 120_000 }, async (_what, round) => {
   const kit = await setUpUnder('0.4', Reader);
-  const property = fc.asyncProperty(fc.array(round, { minLength: 1, maxLength: 4 }), sends, async (rounds, events) => {
+  const property = fc.property(fc.array(round, { minLength: 1, maxLength: 4 }), sends, async (rounds, events) => {
     await kit.begin({ rounds, seen: [] });
     for (const [at, { name, gap, restarts }] of events.entries()) {
       await kit.system.advance(gap * TICK);

@@ -26,7 +26,7 @@ const simulation = defineActorSimulation<Seen>({
     world.observed.system = system;
     const actors = [];
     for (const node of ['main', ...world.nodes]) {
-      for (let isThere = false; !isThere; ) {
+      for (let isThere = false; !isThere;) {
         try {
           if (node !== 'main') await system.whenUp(node);
           actors.push(await system.spawn(Gossip, undefined, { node }));

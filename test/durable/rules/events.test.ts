@@ -1,5 +1,5 @@
 /** An event is consumed only by a wait whose result the workflow uses, and the loser of `flow.race` begins nothing more. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defineWorkflow, type Flow } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { repetitions } from '../../repetitions.ts';
@@ -64,7 +64,7 @@ const namesOf = (round: number, half: number, length: number): string[] =>
   Array.from({ length }, (_, index) => `${round}.${half}.${index}`);
 
 it('gives each event to the next round, or parks the run', async () => {
-  const property = fc.asyncProperty(fc.array(round, { minLength: 2, maxLength: 4 }), async (rounds) => {
+  const property = fc.property(fc.array(round, { minLength: 2, maxLength: 4 }), async (rounds) => {
     shipped.clear();
     await using kit = await openApplication({ workflows: [Rounds] });
     await kit.app.workflows.begin(

@@ -1,5 +1,5 @@
 /** An application under virtual time, and the incidents that can happen to it between two actions of a test. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { type StartOptions, start } from 'troupe/durable';
 import { type EntityStore, openEntityStore } from 'troupe/entity';
 import { testSystem } from 'troupe/testkit';

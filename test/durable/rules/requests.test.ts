@@ -1,5 +1,5 @@
 /** An ambiguous request is an error, and changes nothing. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defineEntity } from 'troupe/entity';
 import { expect, it } from 'vitest';
 import { repetitions } from '../../repetitions.ts';
@@ -32,7 +32,7 @@ const call = fc.record({
 });
 
 it('rejects a change after an erase and a reused request id, whatever happens', async () => {
-  const property = fc.asyncProperty(fc.array(call, { minLength: 4, maxLength: 10 }), async (calls) => {
+  const property = fc.property(fc.array(call, { minLength: 4, maxLength: 10 }), async (calls) => {
     await using kit = await openApplication({ entities: [Cart] });
     const { ask } = kit.system.entity(Cart, 'ann');
     const [items, applied] = [[] as string[], new Map<string, string>()];

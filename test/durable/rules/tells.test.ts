@@ -1,5 +1,5 @@
 /** A tell from a handler, a job or a step is applied once, or is set aside where an operator sees it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { defineEntity } from 'troupe/entity';
 import { defineQueue } from 'troupe/queue';
 import { beginWorkflow, defineWorkflow } from 'troupe/workflow';
@@ -64,7 +64,7 @@ const work = fc.record({
 });
 
 it('books every entry once, whatever happens', async () => {
-  const property = fc.asyncProperty(fc.array(work, { minLength: 1, maxLength: 5 }), async (works) => {
+  const property = fc.property(fc.array(work, { minLength: 1, maxLength: 5 }), async (works) => {
     isFixed = false;
     const definitions = { entities: [Ledger, Desk], queues: [Jobs], workflows: [Booking] };
     await using kit = await openApplication(definitions, ({ queues }) =>

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { testDirectory } from '../../directories.ts';
 import { passes, resultOf } from './scenario.fixture.ts';
@@ -63,7 +63,7 @@ it.runIf(process.platform === 'linux')('behaves as real files do, and changes no
     path,
     path,
   );
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
     const root = testDirectory();
     fs.mkdirSync(join(root, 'd'));
     for (const name of ['a', 'd/a']) fs.writeFileSync(join(root, name), `real ${name}`);

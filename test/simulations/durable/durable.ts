@@ -62,7 +62,7 @@ function backUp(world: World): Promise<string[]> {
 
 /** Reads the final state, once every order has had its effects or the time is up. */
 async function settle(world: World): Promise<void> {
-  for (const end = world.now + SETTLE_TICKS; world.now < end; ) {
+  for (const end = world.now + SETTLE_TICKS; world.now < end;) {
     await world.sleep(POLL_TICKS);
     world.observed.final = await call(world, 'read the books', async ({ system }) => ({
       orders: await system.entity(Till, '').ask.read(),

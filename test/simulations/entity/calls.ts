@@ -10,8 +10,7 @@ type Request<T> = (application: Application) => Promise<T>;
 
 /** The outcome of a request, as a history records it: `fail` had no effect, and `info` may have one. */
 export type Result<T> =
-  | { readonly type: 'ok'; readonly value: T }
-  | { readonly type: 'fail' | 'info'; readonly code: string };
+  { readonly type: 'ok'; readonly value: T } | { readonly type: 'fail' | 'info'; readonly code: string };
 
 const TIMEOUT = 3_000;
 const RETRY_PAUSE = 200;

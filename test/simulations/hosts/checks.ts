@@ -21,7 +21,7 @@ export function expectAmong<T>(run: Run, subject: string, value: T, allowed: rea
 
 /** Waits for a condition, which must hold within `ticks`. */
 export async function expectWithin(run: Run, ticks: number, subject: string, holds: () => boolean): Promise<void> {
-  for (const end = run.world.now + ticks; !holds() && run.world.now < end; ) await run.world.sleep(POLL);
+  for (const end = run.world.now + ticks; !holds() && run.world.now < end;) await run.world.sleep(POLL);
   run.expect(`whether ${subject} within ${ticks} ticks`, holds(), true);
 }
 

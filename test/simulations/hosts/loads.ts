@@ -87,7 +87,7 @@ export const calls: Load = async (change) => {
     return ledgers[ledgers.push(new Ledger(change, change.newTarget(isBystander ? [] : next))) - 1] as Ledger;
   };
   async function use(isBystander: boolean): Promise<void> {
-    for (let ledger = newLedger(isBystander), since = run.world.now; !change.isOver; ) {
+    for (let ledger = newLedger(isBystander), since = run.world.now; !change.isOver;) {
       const kinds = run.several(3, () => run.pick('call', ['add', 'slow add', 'read']));
       made.push(...(await ledger.burst(caller(), kinds)));
       if ((change.claimedAt(ledger.target) ?? 0) > since) [ledger, since] = [newLedger(isBystander), run.world.now];

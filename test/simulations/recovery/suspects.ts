@@ -65,7 +65,7 @@ export class Suspects {
     const attemptOf = (job: Job): Attempt | undefined => job.attempts.find(({ startedAt }) => startedAt >= start);
     const crashesOf = (job: Job): number => this.#crashes.get(job) as number;
     let { waiting } = this;
-    for (let time = start + DELAY; waiting.length > 0 && time < run.world.now; ) {
+    for (let time = start + DELAY; waiting.length > 0 && time < run.world.now;) {
       // A suspect that is cancelled in this instant may still count towards the half, and may be chosen for it.
       const leaving = waiting.filter((job) => job.cancelledAt === time && (attemptOf(job)?.startedAt ?? time) === time);
       waiting = waiting.filter(

@@ -158,7 +158,7 @@ export class CopyEpisode {
   }
 
   async #stream(backup: BackupRun, source: (attempt: number) => AskMember): Promise<void> {
-    for (const [output, pages] = [statePages(backup, source, 'part'), [] as Uint8Array[]]; ; ) {
+    for (const [output, pages] = [statePages(backup, source, 'part'), [] as Uint8Array[]]; ;) {
       const { done, value } = await output.next();
       if (done) return this.#expectCopy(...value, pages);
       if (value[1] === RESTART)

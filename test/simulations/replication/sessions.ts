@@ -149,7 +149,7 @@ export class SessionEpisode {
   /** Waits for all calls, during which the client must never pause. */
   #complete(): void {
     const server = this.#server;
-    for (server.clock.advance(0); this.#pending > 0 && server.inFlight > 0; ) server.clock.advance(ROUND_TRIP);
+    for (server.clock.advance(0); this.#pending > 0 && server.inFlight > 0;) server.clock.advance(ROUND_TRIP);
     this.#run.expect('the calls that wait while nothing is in flight', this.#pending, 0);
   }
 

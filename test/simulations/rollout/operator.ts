@@ -36,7 +36,7 @@ export class Operator {
     const world = this.#world;
     const { members, engine, hasRoster } = this.#run;
     const skipped = world.choose('skip a member', 3) === 2 ? [world.pick('skipped member', members)] : [];
-    for (let left = members.filter((name) => !skipped.includes(name)); left.length > 0; ) {
+    for (let left = members.filter((name) => !skipped.includes(name)); left.length > 0;) {
       const member = world.pick('deployed member', left);
       left = left.filter((other) => other !== member);
       await this.#deploy(member, { oldest: this.#run.oldestNeededBy(member), latest });

@@ -116,7 +116,7 @@ export class MistakenOperator {
 
   async #whenRejected(): Promise<string> {
     const [world, mistake] = [this.#world, this.#mistake];
-    for (let since = world.now; mistake.advice === undefined; ) {
+    for (let since = world.now; mistake.advice === undefined;) {
       await world.sleep(POLL_TICKS);
       const { isHealthy, reasons } = await healthOf(world, mistake.process);
       if (REPORTED.test(reasons)) return reasons;

@@ -128,7 +128,7 @@ async function replaceAll(world: World): Promise<void> {
     const writes =
       !isUnderLoad && run.workload.bootstrap !== undefined && world.choose('one write after each start', 3) > 0;
     await untilHealthy(world, world.processes);
-    for (let left = run.workload.processes; left.length > 0; ) {
+    for (let left = run.workload.processes; left.length > 0;) {
       const member = world.pick('replaced member', left);
       left = left.filter((other) => other !== member);
       await replace(world, run, member, writes ? clients : undefined);
@@ -206,7 +206,7 @@ async function invite(world: World, { workload }: ReplacementRun, member: string
   const isInviting = (): Promise<boolean> =>
     call('isInviting').then((result) => result.type === 'ok' && !!result.value);
   call('replaceMember').catch(() => {});
-  for (const end = world.now + INVITATION_TICKS; world.now < end && !(await isInviting()); )
+  for (const end = world.now + INVITATION_TICKS; world.now < end && !(await isInviting());)
     await world.sleep(INVITATION_POLL_TICKS);
   await world.sleep(world.pick('delay of the invited process', INVITED_START_TICKS));
 }

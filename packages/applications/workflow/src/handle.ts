@@ -129,7 +129,7 @@ export class Workflows extends EntityServiceHandle {
       throw notFound(name, id);
     };
     try {
-      for (let last: RunState | undefined; last?.endedAt === undefined; ) {
+      for (let last: RunState | undefined; last?.endedAt === undefined;) {
         const { state, output } = await this.#onRun(
           name,
           id,

@@ -1,5 +1,5 @@
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Block, BlockReader, BlockWriter, sizeOfBlock } from './block.ts';
 
@@ -46,22 +46,26 @@ function read(reader: BlockReader, bytes: Block): Content & { readonly isWhole: 
 }
 
 describe('a block of values', () => {
-  it('round-trips, whatever its reader has read before', () => {
-    fc.assert(
-      fc.property(fc.array(content, { maxLength: 8 }), fc.infiniteStream(fc.nat()), (contents, draws) => {
-        const writer = new BlockWriter('value', 1 << 20);
-        const reader = new BlockReader();
-        const all = contents.map((each) => ({ each, bytes: written(writer, each) }));
-        all.sort(() => ((draws.next().value as number) % 3) - 1);
-        for (const { each, bytes } of all) {
-          expect(read(reader, bytes)).toEqual({ ...each, isWhole: true });
-          expect(read(new BlockReader(), bytes)).toEqual({ ...each, isWhole: true });
-        }
-      }),
+  it('round-trips, whatever its reader has read before', async () => {
+    await fc.assert(
+      fc.property(
+        fc.array(content, { maxLength: 8 }),
+        fc.iterator(fc.nat(), { minLength: Infinity }),
+        (contents, draws) => {
+          const writer = new BlockWriter('value', 1 << 20);
+          const reader = new BlockReader();
+          const all = contents.map((each) => ({ each, bytes: written(writer, each) }));
+          all.sort(() => ((draws.next().value as number) % 3) - 1);
+          for (const { each, bytes } of all) {
+            expect(read(reader, bytes)).toEqual({ ...each, isWhole: true });
+            expect(read(new BlockReader(), bytes)).toEqual({ ...each, isWhole: true });
+          }
+        },
+      ),
     );
   });
 
-  it('that is damaged is read the same way by every reader, up to the damage', () => {
+  it('that is damaged is read the same way by every reader, up to the damage', async () => {
     const values = Array.from(
       { length: 20 },
       (_, i) => [i, { kind: 'put', key: `k${i}`, value: 'x'.repeat(i) }] as const,
@@ -69,7 +73,7 @@ describe('a block of values', () => {
     const whole = written(new BlockWriter('value', 1 << 20), { first: 1, second: 2, values }) as ArrayBuffer;
     const old = new BlockReader();
     const place = fc.nat({ max: whole.byteLength });
-    fc.assert(
+    await fc.assert(
       fc.property(place, fc.nat({ max: 255 }), place, (at, byte, length) => {
         const bytes = whole.slice(0, length);
         if (at < length) new Uint8Array(bytes)[at] = byte;

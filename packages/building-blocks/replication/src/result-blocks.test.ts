@@ -1,5 +1,5 @@
 import type { SessionResult } from '@troupe/state-machine';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Block, BlockReader } from './block.ts';
 import { resultReceiver, resultSender } from './result-blocks.ts';
@@ -12,9 +12,9 @@ const other = fc.oneof(
 );
 
 describe('the results of blocks', () => {
-  it('round-trip in order, whether or not all are numbers', () => {
+  it('round-trip in order, whether or not all are numbers', async () => {
     const block = fc.oneof(fc.array(number), fc.array(other), fc.array(fc.oneof(number, number, number, other)));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(block), (blocks) => {
         const received = resultReceiver()(blocks.map(resultSender()));
         expect(Array.from(received, (each) => (typeof each === 'number' ? done(each) : each))).toEqual(blocks.flat());

@@ -130,7 +130,7 @@ class Execution implements Runner {
   #run(): Wait | HandlerReply {
     const { history } = this.task;
     let reply = history[this.#position - 1]?.reply;
-    for (this.#generator ??= this.#start(); ; ) {
+    for (this.#generator ??= this.#start(); ;) {
       const { done, value } = this.#generator.next(reply);
       if (this.#mistake !== undefined) throw this.#mistake;
       if (done) {

@@ -248,7 +248,7 @@ function onTimeout(step: Step, timer: Member['Timer']): void {
 function settle(step: Step): void {
   const { state, out, outbox, answers } = step;
   const { self } = state;
-  for (let turns = 0; outbox.has(self) || answers.length > 0 || step.deferred !== undefined; ) {
+  for (let turns = 0; outbox.has(self) || answers.length > 0 || step.deferred !== undefined;) {
     const { deferred } = step;
     step.deferred = undefined;
     if (deferred !== undefined) for (const run of deferred) run();

@@ -53,8 +53,7 @@ export function withAsk<Handle extends object>(handle: Handle, send: Send<Handle
       if (Object.hasOwn(methods, name)) return Reflect.get(methods, name);
       const member: unknown = name === 'ask' ? ask : Reflect.get(handle, name);
       if (typeof member !== 'function' || name === 'constructor') return member;
-      // `await using` rejects a bound function in Node.js 24.
-      return (...args: unknown[]) => member.apply(handle, args);
+      return member.bind(handle);
     },
   }) as never;
 }

@@ -180,7 +180,7 @@ class Corrector {
 
   async #copyOf(from: string): Promise<{ readonly bytes: Uint8Array; readonly writes: number } | undefined> {
     const pages: Uint8Array[] = [];
-    for (let offset = 0, writes: number | undefined; ; ) {
+    for (let offset = 0, writes: number | undefined; ;) {
       const reply = await this.#ask(from, { kind: 'missed-copy', to: this.#self, offset });
       if (reply?.page === undefined) return undefined;
       pages.push(reply.page);

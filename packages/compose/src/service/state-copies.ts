@@ -68,7 +68,7 @@ export class StateCopies {
     if (copy === undefined && offset > 0) return {};
     copy ??= scan(state, copyOf(state, doubt, to as NodeId));
     this.#copies.delete(to);
-    for (const end = host.now() + TURN_MILLISECONDS; !(copy instanceof Uint8Array) && host.now() < end; ) {
+    for (const end = host.now() + TURN_MILLISECONDS; !(copy instanceof Uint8Array) && host.now() < end;) {
       try {
         const step: IteratorResult<void, Uint8Array> = copy.next();
         if (step.done) copy = step.value;

@@ -23,7 +23,7 @@ export function startUpgrades(
   faultTicks: number,
   deadline: number,
 ): void {
-  for (let from = oldest, at = 0; from < latest; ) {
+  for (let from = oldest, at = 0; from < latest;) {
     const to = latest - world.choose('versions left for later', latest - from);
     let hasSwitched = false;
     // A repeated switch has no effect, and any member may be down or cut off.

@@ -1,5 +1,5 @@
 import { nodeId, type Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { boundedClock, commitWait, intervalAt, isAfter, isBefore, synchronise } from './bounded-clock.ts';
 import { execute, pairs } from './execution.fixture.ts';
@@ -14,8 +14,8 @@ const physical = (node: number, time: number) =>
   readPhysical({ driftPerMillion: node % 2 === 0 ? drift : -drift, offset: (node % 3) - 1 }, time);
 
 describe('a clock of bounded uncertainty', () => {
-  it('contains the true time', () => {
-    fc.assert(
+  it('contains the true time', async () => {
+    await fc.assert(
       fc.property(fc.integer(), (seed) => {
         for (const { stamp, time } of execute(clock, { seed, events: 200, physical })) {
           expect(stamp.earliest).toBeLessThanOrEqual(time);
@@ -25,8 +25,8 @@ describe('a clock of bounded uncertainty', () => {
     );
   });
 
-  it('contains the true time after any duration at the maximum drift', () => {
-    fc.assert(
+  it('contains the true time after any duration at the maximum drift', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(500_000),
         fc.constantFrom(-1, 1),
@@ -56,9 +56,9 @@ describe('a clock of bounded uncertainty', () => {
     expect(ordered).toBeGreaterThan(100);
   });
 
-  it('reports a timestamp as past after the commit wait, and not before', () => {
+  it('reports a timestamp as past after the commit wait, and not before', async () => {
     const drifts = fc.nat(500_000);
-    fc.assert(
+    await fc.assert(
       fc.property(drifts, fc.nat(1e9), fc.nat(1e6), (driftPerMillionMax, start, later) => {
         const state = boundedClock({ driftPerMillionMax }).init(n1);
         intervalAt(state, start);

@@ -1,6 +1,6 @@
 import { type NodeId, nodeId } from '@troupe/protocol';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   contextOf,
@@ -59,8 +59,8 @@ const steps = fc.array(
 );
 
 describe('dotted version vectors', () => {
-  it('keep exactly the versions that no writer had read before writing', () => {
-    fc.assert(
+  it('keep exactly the versions that no writer had read before writing', async () => {
+    await fc.assert(
       fc.property(steps, (taken) => {
         const replicas = servers.map(() => new Replica());
         const clients = [0, 1, 2].map((): Reading => ({ context: new Map(), versions: new Set() }));
@@ -93,8 +93,8 @@ describe('dotted version vectors', () => {
     expect([isSuperseded(base, both), isSuperseded(both, base)]).toEqual([true, false]);
   });
 
-  it('merge commutatively, associatively and idempotently', () => {
-    fc.assert(
+  it('merge commutatively, associatively and idempotently', async () => {
+    await fc.assert(
       fc.property(steps, (taken) => {
         const stores: VersionSet<number>[] = servers.map(() => emptyVersions());
         taken.forEach((step, index) => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decodeSnowflake, SNOWFLAKE_DEFAULTS, Snowflake } from './snowflake.ts';
 import { decodeUuidV7, UuidV7 } from './uuid-v7.ts';
@@ -13,8 +13,8 @@ const layouts = fc
   .filter(({ timeBits, machineBits, sequenceBits }) => timeBits + machineBits + sequenceBits <= 63);
 
 describe('Snowflake ids', () => {
-  it('encode their time, machine id and sequence number in any layout', () => {
-    fc.assert(
+  it('encode their time, machine id and sequence number in any layout', async () => {
+    await fc.assert(
       fc.property(layouts, fc.nat(), fc.nat(2 ** 30 - 1), (layout, machineDraw, time) => {
         const machine = machineDraw % 2 ** layout.machineBits;
         const ids = new Snowflake({ ...layout, epoch, machine });
@@ -38,8 +38,8 @@ describe('Snowflake ids', () => {
       expect(decodeSnowflake(ids.take(1) as bigint, layout)).toEqual({ time: 1, machine, sequence });
   });
 
-  it('strictly increase while the clock stays within backwardMax', () => {
-    fc.assert(
+  it('strictly increase while the clock stays within backwardMax', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: -10, max: 3 }), { maxLength: 200 }), (jumps) => {
         const ids = new Snowflake({ machine: 3, sequenceBits: 2, backwardMax: 2_000 });
         let now = epoch + 5_000;
@@ -98,8 +98,8 @@ describe('UUIDs of version 7', () => {
     };
   };
 
-  it('encode their time and have the standard form', () => {
-    fc.assert(
+  it('encode their time and have the standard form', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(65_535), (high, low) => {
         const time = high * 65_536 + low;
         const id = new UuidV7(randomBytes()).take(time);

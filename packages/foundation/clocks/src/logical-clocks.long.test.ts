@@ -1,5 +1,5 @@
 import { type NodeId, nodeId, type Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Clock, COUNTER_MAX, COUNTER_MERGED_MAX } from './clock.ts';
 import { execute, pairs, seenBy } from './execution.fixture.ts';
@@ -36,8 +36,8 @@ function expectCharacterization<State, Stamp>(clock: Clock<State, Stamp>, seed: 
 }
 
 describe('a Lamport clock', () => {
-  it('respects the happened-before relation', () => {
-    fc.assert(fc.property(seeds, (seed) => expectClockCondition(lamportClock, seed)));
+  it('respects the happened-before relation', async () => {
+    await fc.assert(fc.property(seeds, (seed) => expectClockCondition(lamportClock, seed)));
   });
 
   it('orders all events totally', () => {
@@ -61,8 +61,8 @@ describe('a Lamport clock', () => {
 });
 
 describe('a vector clock', () => {
-  it('captures the happened-before relation exactly', () => {
-    fc.assert(fc.property(seeds, (seed) => expectCharacterization(vectorClock, seed)));
+  it('captures the happened-before relation exactly', async () => {
+    await fc.assert(fc.property(seeds, (seed) => expectCharacterization(vectorClock, seed)));
   });
 
   it('returns timestamps that later events do not mutate', () => {
@@ -76,8 +76,8 @@ describe('a vector clock', () => {
     .dictionary(fc.constantFrom('n1', 'n2', 'n3', 'n4'), fc.integer({ min: 1, max: 4 }))
     .map((counts): Vector => new Map(Object.entries(counts).map(([node, count]) => [nodeId(node), count])));
 
-  it('compares compacted vectors like the full ones', () => {
-    fc.assert(
+  it('compares compacted vectors like the full ones', async () => {
+    await fc.assert(
       fc.property(vectors, vectors, vectors, (a, b, floor) => {
         const [highA, highB] = [mergeVectors(a, floor), mergeVectors(b, floor)];
         const full = compareVectors(highA, highB);
@@ -107,9 +107,9 @@ describe('a vector clock', () => {
     expect([...vectorClock.receive(state, new Map([[n2, 4]]), at(0)).keys()]).toEqual([n1]);
   });
 
-  it('captures happened-before above a rising floor, despite late messages from below it', () => {
+  it('captures happened-before above a rising floor, despite late messages from below it', async () => {
     let ordered = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(seeds, (seed) => {
         const states = new Map<NodeId, VectorState>();
         let floor: Vector = new Map();
@@ -169,8 +169,8 @@ describe('a vector clock', () => {
 });
 
 describe('a matrix clock', () => {
-  it('captures the happened-before relation exactly', () => {
-    fc.assert(fc.property(seeds, (seed) => expectCharacterization(matrixClock, seed)));
+  it('captures the happened-before relation exactly', async () => {
+    await fc.assert(fc.property(seeds, (seed) => expectCharacterization(matrixClock, seed)));
   });
 
   it('finds a stable cut that never exceeds what any node has seen', () => {
@@ -269,9 +269,9 @@ describe('a hybrid logical clock', () => {
   const skewed = (seed: number, most: number) => (node: number, time: number) =>
     time + most + (((node * 7_919 + seed + Math.floor(time / 20) * node) % (2 * most + 1)) - most);
 
-  it('respects the happened-before relation despite clock skew', () => {
+  it('respects the happened-before relation despite clock skew', async () => {
     const clock = hybridLogicalClock({ offsetTicksMax: at(100) });
-    fc.assert(
+    await fc.assert(
       fc.property(seeds, (seed) => {
         for (const [e, f, isBefore] of pairs(execute(clock, { seed, physical: skewed(seed, 50) })))
           if (isBefore) expect(clock.compare(e.stamp, f.stamp)).toBe('before');
@@ -279,10 +279,10 @@ describe('a hybrid logical clock', () => {
     );
   });
 
-  it('stays within the clock skew of physical time', () => {
+  it('stays within the clock skew of physical time', async () => {
     const most = 50;
     const clock = hybridLogicalClock({ offsetTicksMax: at(2 * most) });
-    fc.assert(
+    await fc.assert(
       fc.property(seeds, (seed) => {
         for (const { stamp, now } of execute(clock, { seed, events: 200, physical: skewed(seed, most) })) {
           expect(stamp.l).toBeGreaterThanOrEqual(now);

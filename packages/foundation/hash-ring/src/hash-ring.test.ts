@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   HashRing,
@@ -32,8 +32,8 @@ function naiveOrder(members: readonly RingMember[], points: number, key: string)
 }
 
 describe('HashRing', () => {
-  it('returns the same distinct, zone-aware replicas as a naive search', () => {
-    fc.assert(
+  it('returns the same distinct, zone-aware replicas as a naive search', async () => {
+    await fc.assert(
       fc.property(someMembers, fc.string(), fc.integer({ min: 1, max: 9 }), (members, key, count) => {
         const ring = new HashRing(members, { points: 5 });
         const expected = naiveOrder(members, 5, key).slice(0, count);
@@ -103,8 +103,8 @@ describe('HashRing', () => {
 });
 
 describe('moves', () => {
-  it('covers exactly the keys whose replicas change', () => {
-    fc.assert(
+  it('covers exactly the keys whose replicas change', async () => {
+    await fc.assert(
       fc.property(someMembers, fc.integer({ min: 1, max: 3 }), (members, count) => {
         const before = new HashRing(members.slice(1), { points: 4 });
         const after = new HashRing(members.slice(0, 5), { points: 4 });

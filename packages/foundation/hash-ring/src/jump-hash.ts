@@ -14,7 +14,7 @@ export function jumpHash(key: string | number | bigint, buckets: number): number
   checkCount('buckets', buckets);
   let state = seedOf(key);
   let bucket = 0;
-  for (let next = 0; next < buckets; ) {
+  for (let next = 0; next < buckets;) {
     bucket = next;
     state = BigInt.asUintN(64, state * 2862933555777941757n + 1n);
     next = Math.floor((bucket + 1) * (2 ** 31 / (Number(state >> 33n) + 1)));

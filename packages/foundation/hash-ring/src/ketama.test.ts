@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { createRequire } from 'node:module';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { HashRing } from './index.ts';
 import { md5 } from './md5.ts';
@@ -12,7 +12,7 @@ const Peer: new (
   'hashring',
 );
 
-it('computes the same MD5 digests as node:crypto', () => {
+it('computes the same MD5 digests as node:crypto', async () => {
   const check = (text: string): void => {
     const digest = createHash('md5').update(text).digest();
     expect(md5(text)).toEqual([0, 4, 8, 12].map((offset) => digest.readUInt32LE(offset)));
@@ -20,7 +20,7 @@ it('computes the same MD5 digests as node:crypto', () => {
   for (let length = 0; length < 130; length++) check('x'.repeat(length));
   check('é€😀 and a lone \ud800 surrogate');
   const codePoints = fc.array(fc.oneof(fc.nat(0x900), fc.nat(0x10ffff)));
-  fc.assert(fc.property(codePoints, (codes) => check(String.fromCodePoint(...codes))));
+  await fc.assert(fc.property(codePoints, (codes) => check(String.fromCodePoint(...codes))));
 });
 
 it.each([[[1, 1, 1, 1]], [[600, 300, 200, 350, 1000, 800, 950, 100]]])(

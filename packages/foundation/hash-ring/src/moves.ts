@@ -34,7 +34,7 @@ export function moves(before: HashRing, after: HashRing, replicas = 1): Move[] {
   const oldRanges = before.ranges(replicas);
   const newRanges = after.ranges(replicas);
   const found: Move[] = [];
-  for (let start = 0; start <= POSITION_MAX; ) {
+  for (let start = 0; start <= POSITION_MAX;) {
     const from = oldRanges[before.rangeIndex(start)] as TokenRange;
     const to = newRanges[after.rangeIndex(start)] as TokenRange;
     const end = Math.min(from.end, to.end);

@@ -19,8 +19,7 @@ type OnSide<At extends Side, Field extends string, Value> = [Value] extends [nev
   : { readonly side: At } & { readonly [F in Field]: Value };
 /** @internal */
 type Sided<A extends CoreShape, B extends CoreShape, K extends keyof CoreShape, Field extends string> =
-  | OnSide<'left', Field, A[K]>
-  | OnSide<'right', Field, B[K]>;
+  OnSide<'left', Field, A[K]> | OnSide<'right', Field, B[K]>;
 /** @internal */
 type Asked<At extends Side, Request> =
   IsTied<Request> extends true ? Tied<At, Request> : OnSide<At, 'request', Request>;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { labelOf, type Name } from './name.ts';
 import { fingerprint } from './plain-data.ts';
@@ -18,8 +18,8 @@ const { name } = fc.letrec<{ name: Name }>((tie) => ({
 }));
 
 describe('labels', () => {
-  it('are equal for equal names', () => {
-    fc.assert(
+  it('are equal for equal names', async () => {
+    await fc.assert(
       fc.property(name, (one) => {
         expect(labelOf(structuredClone(one))).toBe(labelOf(one));
       }),
@@ -34,9 +34,9 @@ describe('labels', () => {
     expect(() => labelOf({ id: 1 } as unknown as Name)).toThrow(/a name that is a string or a number/);
   });
 
-  it('differ for different wrapped names, whatever characters they contain', () => {
+  it('differ for different wrapped names, whatever characters they contain', async () => {
     const wrapped = name.filter((one) => typeof one === 'object');
-    fc.assert(
+    await fc.assert(
       fc.property(wrapped, wrapped, (one, other) => {
         expect(labelOf(one) === labelOf(other)).toBe(fingerprint(one) === fingerprint(other));
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isTroupeError } from './error.ts';
 import { clonePlain, fingerprint } from './plain-data.ts';
@@ -12,8 +12,8 @@ const plain = fc.anything({
 });
 
 describe('plain data', () => {
-  it('is cloned to an equal value that shares nothing', () => {
-    fc.assert(
+  it('is cloned to an equal value that shares nothing', async () => {
+    await fc.assert(
       fc.property(plain, (value) => {
         const copy = clonePlain(value);
         expect(copy).toEqual(value);

@@ -111,7 +111,7 @@ function isReady({ delivered }: CausalState, { vector }: CausalEnvelope<unknown>
 function deliverAllReady(state: CausalState, out: Effects<CausalBroadcast<unknown>>): void {
   const { nodes, delivered, waiting } = state;
   // A delivery can unblock messages from any node, so repeat until a pass delivers nothing.
-  for (let found = true; found; ) {
+  for (let found = true; found;) {
     found = false;
     for (const [rank, from] of nodes.entries()) {
       const sequence = delivered[rank] ?? 0;

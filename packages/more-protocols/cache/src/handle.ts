@@ -166,7 +166,7 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
     return await this.#calls.limited('cache.invalidateAll', options, async (call) => {
       let total = 0;
       const scan = async (_: unknown, partition: number): Promise<void> => {
-        for (let isComplete = false; !isComplete; ) {
+        for (let isComplete = false; !isComplete;) {
           const removed = await router.send(partition, command, call);
           total += removed.count;
           isComplete = removed.isComplete;

@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { matcherOf } from './pattern.ts';
 
 const text = (...characters: string[]) => fc.string({ unit: fc.constantFrom(...characters), maxLength: 5 });
 
-it('matches as the equivalent regular expression does', () => {
+it('matches as the equivalent regular expression does', async () => {
   const property = fc.property(text('a', '.', '*'), text('a', '.', '\n'), (pattern, key) => {
     const expected = new RegExp(`^${pattern.replaceAll('.', '\\.').replaceAll('*', '[^]*')}$`).test(key);
     expect(matcherOf(pattern)(key)).toBe(expected);
   });
-  fc.assert(property, { numRuns: 1_000 });
+  await fc.assert(property, { numRuns: 1_000 });
 });

@@ -18,7 +18,7 @@ const PAUSE = 10;
 
 /** Implements `Disk.lock` for the real disk. */
 export async function lockPath(path: string): Promise<() => void> {
-  // Web Locks need Node.js 24.5. Without them, a second opener revokes the first, and no data is lost.
+  // Bun has no Web Locks. Without them, a second opener revokes the first, and no data is lost.
   const { locks } = threads as Partial<typeof threads>;
   const { promise: released, resolve: unlock } = Promise.withResolvers<void>();
   if (locks === undefined) return unlock;

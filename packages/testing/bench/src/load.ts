@@ -48,7 +48,7 @@ export async function applyLoad(load: Load, seconds: number): Promise<Measuremen
     return Infinity;
   };
   const call = async (caller: number): Promise<void> => {
-    for (let now = start; now < end && !signal.aborted; ) {
+    for (let now = start; now < end && !signal.aborted;) {
       // Operations that never wait for I/O would starve the event loop.
       if (now - tickedAt > 2 * TICK) await new Promise(setImmediate);
       const from = rate === null ? performance.now() : await (queue = queue.then(takeTurn));

@@ -77,15 +77,6 @@ test('the command finds the clone that it runs in', () => {
   expect(ownDependency()).toBe(`file:${resolve(import.meta.dirname, '../../../..')}`);
 });
 
-test.each([
-  ['npm/10.8.2 node/v20.20.2 linux x64', process.versions.node],
-  ['npm/11.6.0 node/v24.1.0 linux x64', undefined],
-  [undefined, undefined],
-])('a project installs Node.js only if the user has an old one: %s', (userAgent, version) => {
-  const manifest = JSON.parse(String(projectFiles('actors', 'app', '0.4.0', userAgent).get('package.json')));
-  expect(manifest.devDependencies.node).toBe(version);
-});
-
 test('a project allows Git dependencies only if Troupe is one', () => {
   expect(projectFiles('actors', 'app', 'git+file:///clone').get('.npmrc')).toBe('allow-git=root\n');
   expect(projectFiles('actors', 'app', 'file:troupe.tgz').has('.npmrc')).toBe(false);

@@ -48,7 +48,7 @@ export const init: Command = {
     const directory = resolve(given);
     const path = /^file:(?!\/\/)(.+)/.exec(source)?.[1];
     const troupe = path === undefined ? source : `file:${TARBALL}`;
-    const files = projectFiles(template, directory, troupe, process.env['npm_config_user_agent']);
+    const files = projectFiles(template, directory, troupe);
     try {
       assertFree(directory, path === undefined ? [...files.keys()] : [...files.keys(), TARBALL]);
       if (path !== undefined) files.set(TARBALL, ownTarball(path));

@@ -32,7 +32,7 @@ test('on an unsupported Node.js version, --help works and commands report the ve
   const onOldNode = ['--import', `data:text/javascript,${encodeURIComponent(old)}`, MAIN];
   expect((await run(process.execPath, [...onOldNode, '--help'])).stdout).toContain('doctor');
   await expect(run(process.execPath, [...onOldNode, 'sim', 'raft'])).rejects.toMatchObject({
-    stderr: expect.stringContaining('TroupeError: Troupe needs Node.js 24 or later, but this is 20.20.2.'),
+    stderr: expect.stringContaining('TroupeError: Troupe needs Node.js 26 or later, but this is 20.20.2.'),
   });
 });
 

@@ -29,13 +29,8 @@ const COMPILER_OPTIONS = {
   noEmit: true,
 };
 
-/**
- * @param troupe The value of the dependency `troupe`.
- * @param userAgent The package manager's user agent. It names the user's own Node.js, which in a clone can be older than
- * the one that runs this command.
- */
-export function projectFiles(template: Template, directory: string, troupe: string, userAgent = ''): ProjectFiles {
-  const needsNode = Number(/\bnode\/v(\d+)/.exec(userAgent)?.[1]) < 24;
+/** @param troupe The value of the dependency `troupe`. */
+export function projectFiles(template: Template, directory: string, troupe: string): ProjectFiles {
   const { summary, seeds, guide } = TEMPLATES[template];
   const name =
     basename(directory)
@@ -46,7 +41,7 @@ export function projectFiles(template: Template, directory: string, troupe: stri
     name,
     private: true,
     type: 'module',
-    ...(!needsNode && { engines: { node: '>=24' } }),
+    engines: { node: '>=26' },
     scripts: {
       start: 'node main.ts',
       // Without file names, an old Node.js would find no test and report success.
@@ -57,16 +52,15 @@ export function projectFiles(template: Template, directory: string, troupe: stri
     },
     dependencies: { troupe },
     devDependencies: {
-      '@types/node': '^24.0.0',
-      ...(needsNode && { node: process.versions.node }),
-      typescript: '^7.0.2',
+      '@types/node': '^26.0.0',
+      typescript: '^7.1.2',
     },
     // The two addons have prebuilt binaries.
-    allowScripts: { lmdb: false, 'msgpackr-extract': false, ...(needsNode && { node: true }) },
+    allowScripts: { lmdb: false, 'msgpackr-extract': false },
   };
   const readme = `# ${name}
 
-${summary} ${needsNode ? 'Its scripts use the Node.js in `node_modules`, as `npx node` does.' : 'It needs Node.js 24 or later.'}
+${summary} It needs Node.js 26 or later.
 
 | Command | Effect |
 | --- | --- |

@@ -110,7 +110,7 @@ export class Requests {
     const range = { limit: this.#run.pick('limit', [100, 1, 3]), prefix: this.#run.pick('prefix', PREFIXES) };
     if (!host.isUp) return;
     const scanned: string[] = [];
-    for (let cursor: number | null = 0; cursor !== null; ) {
+    for (let cursor: number | null = 0; cursor !== null;) {
       const reply = host.ask(this.#noted({ kind: 'scan', cursor, ...range }));
       check(PROPERTIES.scans, 'a scan is answered', reply?.kind === 'scan', reply);
       scanned.push(...reply.items.map(({ key }) => key));

@@ -131,7 +131,7 @@ export const stalledConsumerWorkload = defineWorkload({
     await untilAll(false, 'paused');
     client.reach('all producers are paused');
     history.cutOff = new Set(THREE);
-    for (const end = client.now + WRITE_TICKS; history.cutOff.size > 0 && client.now < end; ) {
+    for (const end = client.now + WRITE_TICKS; history.cutOff.size > 0 && client.now < end;) {
       const process = (await client.until('report', false))?.process as string;
       if ((await client.call('put', client.nextId(), true)).type === 'ok') history.cutOff.delete(process);
       await client.sleep(PERIOD);

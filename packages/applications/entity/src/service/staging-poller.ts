@@ -129,7 +129,7 @@ export class StagingPoller implements Poller {
           kind: 'intake',
           payload: hasStaged ? await staging.intake!.moveStaged(type) : position,
         };
-        for (let hasMore = request.payload > 0; hasMore && !lifetime.isClosed; )
+        for (let hasMore = request.payload > 0; hasMore && !lifetime.isClosed;)
           ({ hasMore } = await askEntity<IntakeProgress>(this.kernel, request));
         if (hasStaged) this.pollSoon();
       });

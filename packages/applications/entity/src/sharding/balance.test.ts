@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { balance } from './balance.ts';
 
-it('keeps the nodes even, and moves only the shards of a node that comes or goes', () => {
-  fc.assert(
+it('keeps the nodes even, and moves only the shards of a node that comes or goes', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.array(fc.integer({ min: 1, max: 24 })), (count, changes) => {
       const nodes = new Set(Array.from({ length: count }, (_, index) => `n${index}`));
       let before = balance([...nodes], []);

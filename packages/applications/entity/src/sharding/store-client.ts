@@ -79,7 +79,7 @@ export class StoreClient {
 
   private async findDoneIn(senders: readonly string[], receiver: string): Promise<readonly string[]> {
     const done: string[] = [];
-    for (let at = 0; at < senders.length; ) {
+    for (let at = 0; at < senders.length;) {
       const records = await this.load(senders.slice(at, at + LOAD_MAX.value).map(splitId)).catch(() => undefined);
       if (records === undefined) break;
       for (const bytes of records) {

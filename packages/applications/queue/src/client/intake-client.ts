@@ -105,7 +105,7 @@ export class IntakeClient {
     const { host } = this.lifetime;
     const collect = (): Promise<number> => callStaging(this.kernel, 'queue', 'collect', this.type);
     const upTo = await limitedCall(host, `reading the new messages of '${this.name}'`, limits, collect);
-    for (let hasMore = upTo > 0; hasMore; ) {
+    for (let hasMore = upTo > 0; hasMore;) {
       const progress = await this.ref.ask.intake(upTo, limits);
       hasMore = progress.hasMore && progress.position < upTo;
     }
@@ -151,7 +151,7 @@ export class IntakeClient {
     const { kernel, type } = this;
     const messages = untilRepeatedId(all);
     const found: Found = { results: new Map(), ignored: [], expiredIds: new Map() };
-    for (let known = await this.recent(settings); ; ) {
+    for (let known = await this.recent(settings); ;) {
       if (known.isMissing) {
         if (await callStaging(kernel, 'queue', 'hasHostFor', type)) return undefined;
         await prepareQueues(kernel, [type]);

@@ -69,7 +69,7 @@ export class SharedLogs {
     const abort = (): void => wake();
     signal.addEventListener('abort', abort);
     try {
-      for (let after = start; !signal.aborted; ) {
+      for (let after = start; !signal.aborted;) {
         const read: Read = log.recent.get(after) ?? log.pending.get(after) ?? this.#read(key, log, after, held);
         // The reader of a recent event may have been closed.
         if (read.reader !== held && (read.item === undefined || read.reader.followers > 0)) {

@@ -9,8 +9,7 @@ import { assert } from '@troupe/protocol';
 const GRANTORS_MAX = 32;
 
 type Check =
-  | { readonly phase: 'checking'; readonly link: number; readonly deadline: number }
-  | { readonly phase: 'granted' };
+  { readonly phase: 'checking'; readonly link: number; readonly deadline: number } | { readonly phase: 'granted' };
 
 export class Permission {
   readonly #checks = new Map<string, Check>();

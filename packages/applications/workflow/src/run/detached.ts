@@ -94,7 +94,7 @@ export class LeaseKeeper {
     const { kernel, nodes } = this;
     const key = JSON.stringify(holder);
     nodes.set(key, node);
-    for (let renewedAt = kernel.timers.now(); ; ) {
+    for (let renewedAt = kernel.timers.now(); ;) {
       await leasePeriod(kernel);
       const now = kernel.timers.now();
       const timeLeft = renewedAt + RENEW_BELOW - 2 * LEASE.period - now;

@@ -65,7 +65,7 @@ export class StateCopy implements Disposable {
 
   /** Yields the pages of the state or of the tail. Each is read when it is needed, and a part may be read again. */
   async *pages(part: Part = 'state', countsAsProgress = true): AsyncGenerator<Uint8Array, void> {
-    for (let offset = 0; ; ) {
+    for (let offset = 0; ;) {
       const query = { kind: 'copy-page', id: this.#id, index: this.index, part, offset } as const;
       const { data, isLast } = await this.#send(query, 'copy-page');
       offset += data.length;

@@ -217,7 +217,7 @@ export class Proposer<Request, Reply> {
     };
     for (const item of items) {
       const itemSession = this.assignSequence(item);
-      for (let isHandled = false; !isHandled; ) {
+      for (let isHandled = false; !isHandled;) {
         if (session !== itemSession) {
           endBlock();
           answeredBelow = itemSession.answeredBelow;

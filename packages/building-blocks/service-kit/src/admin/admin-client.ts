@@ -65,7 +65,7 @@ export class AdminClient {
     async function* download(): AsyncGenerator<Uint8Array, number> {
       const id = await ask<number>(ref, { kind: 'backup', service, timeout }, TIMEOUT_DEFAULT, signal);
       try {
-        for (let bytes = 0; ; ) {
+        for (let bytes = 0; ;) {
           const page = await ask<DownloadPage>(ref, { kind: 'backup-next', id }, PAGE_WAIT + TIMEOUT_DEFAULT, signal);
           onProgress?.({ bytes: page.copied });
           bytes = page.restarts ? 0 : bytes + page.data.length;

@@ -58,7 +58,7 @@ export class BackupDownloads {
     const pieces: Uint8Array[] = [];
     let isLast = false;
     try {
-      for (let free = PAGE_BYTES; free > 0 && !isLast; ) {
+      for (let free = PAGE_BYTES; free > 0 && !isLast;) {
         if (download.rest.length === 0) {
           const step = await Promise.race([(download.reading ??= download.chunks.next()), late.promise]);
           if (step === undefined) break;

@@ -83,7 +83,7 @@ export class CopyableTable implements Table {
   }
 
   *#rows(copy: Copy): Generator<Row, void> {
-    for (let keys: Uint8Array[]; (keys = this.keys(copy.next, END, KEYS_PER_READ.value)).length > 0; )
+    for (let keys: Uint8Array[]; (keys = this.keys(copy.next, END, KEYS_PER_READ.value)).length > 0;)
       for (const key of keys) {
         const value = copy.former.has(nameOf(key)) ? undefined : this.get(key);
         copy.next = Buffer.concat([key, FIRST]);
@@ -96,7 +96,7 @@ export class CopyableTable implements Table {
 
 function nextPage(rows: Iterator<Row, void>, pageBytes: number): Row[] {
   const page: Row[] = [];
-  for (let bytes = 0; bytes < pageBytes; ) {
+  for (let bytes = 0; bytes < pageBytes;) {
     const { done, value: row } = rows.next();
     if (done === true) break;
     page.push(row);

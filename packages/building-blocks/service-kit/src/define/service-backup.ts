@@ -62,7 +62,7 @@ export async function* pagesOf(
     }
     await Promise.all(ids.map((id) => ask(id, { ...copy, step: 'resume' })));
     for (const id of ids)
-      for (let entry = 0, pieces: Uint8Array[] = []; ; ) {
+      for (let entry = 0, pieces: Uint8Array[] = []; ;) {
         const reply = await ask(id, {
           ...copy,
           step: 'page',

@@ -55,7 +55,7 @@ export function acceptInvitations(lifetime: Lifetime, group: MemberGroup): void 
   const join = async (): Promise<void> => {
     isJoining = true;
     let declined: AsyncDisposable | undefined;
-    for (let accepted: readonly unknown[] = []; invitations.some((each) => !accepted.includes(each)); ) {
+    for (let accepted: readonly unknown[] = []; invitations.some((each) => !accepted.includes(each));) {
       try {
         const current = invitations;
         await group.add(member, { timeout: CHANGE_TIMEOUT });

@@ -138,7 +138,7 @@ class Change {
     this.#hasBegun = true;
     await using invitations = new AsyncDisposableStack();
     for (const group of this.#groups) invitations.use(await invite(host, group.name, member));
-    for (const begin = host.now(); ; ) {
+    for (const begin = host.now(); ;) {
       const pause = Math.min((host.now() - begin) / 4, POLL_MILLISECONDS_MAX, this.#left().timeout - POLL_MILLISECONDS);
       await host.sleep(Math.max(POLL_MILLISECONDS, Math.floor(pause)));
       try {

@@ -17,8 +17,7 @@ const ENTRY_BYTES_MAX = threshold('service-kit.record-log.entryBytesMax', 4 << 2
 const SLACK_BYTES = threshold('service-kit.record-log.slackBytes', 4 << 20, [1, 64, 1_024]);
 
 type Item<S extends CoreShape> =
-  | { readonly base: S['Durable'] }
-  | { readonly records: readonly S['Record'][]; readonly attachment?: Uint8Array };
+  { readonly base: S['Durable'] } | { readonly records: readonly S['Record'][]; readonly attachment?: Uint8Array };
 
 const packr = new Packr({ moreTypes: true, copyBuffers: true });
 
@@ -58,7 +57,7 @@ export class RecordLog<S extends CoreShape> {
 
   /** Reads and folds the whole log. @throws the `foreign` code for an unknown format version */
   load(): S['Durable'] | undefined {
-    for (const work = this.loadIncrementally(); ; ) {
+    for (const work = this.loadIncrementally(); ;) {
       const step = work.next();
       if (step.done === true) return step.value;
     }
@@ -70,7 +69,7 @@ export class RecordLog<S extends CoreShape> {
     let durable: S['Durable'] | undefined;
     let parts: Uint8Array[] = [];
     this.groupBytes = 0;
-    for (let index = store.firstIndex; index <= store.lastIndex; ) {
+    for (let index = store.firstIndex; index <= store.lastIndex;) {
       if (index > store.firstIndex) yield;
       for (const entry of store.entries(index, store.lastIndex + 1, ENTRY_BYTES_MAX.value)) {
         index++;

@@ -1,5 +1,5 @@
 import type { Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../state-machine.ts';
 import { type Change, ChangeHistory } from './change-history.ts';
@@ -47,9 +47,9 @@ describe('the history of changes', () => {
     expect(machine.query(state, { kind: 'changes', after: 4 })).toMatchObject({ changes: changes.slice(1) });
   });
 
-  it('gives the snapshots and answers of release 0.6, which drops it at each revision that a wrapper takes', () => {
+  it('gives the snapshots and answers of release 0.6, which drops it at each revision that a wrapper takes', async () => {
     const steps = fc.array(fc.record({ gap: fc.constantFrom(0, 0, 1, 3), size: fc.nat(400) }), { maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const machine = keyValue({ changesMax: 6, changesBytesMax: 400 });
         const [state, former] = [machine.create(), machine.create()];
@@ -77,27 +77,30 @@ describe('the history of changes', () => {
     expect(ends).toEqual([4, 8, 10]);
   });
 
-  it.each([0, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 52])('keeps the latest changes that fit, from revision %i', (first) => {
-    const sizes = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200, size: 'max' });
-    fc.assert(
-      fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 50, max: 900 }), sizes, (count, bytes, all) => {
-        const history = new ChangeHistory<Change>(count, bytes);
-        history.skipTo(first);
-        const expected: Change[] = [];
-        let [revision, forgotten] = [first, first];
-        for (const [at, size] of all.entries()) {
-          revision += size === 60 ? 1_000 : 1;
-          const change = { key: `${at}`, revision, bytes: size };
-          history.add(change);
-          expected.push(change);
-          while (expected.length > count || expected.reduce((sum, each) => sum + each.bytes, 0) > bytes)
-            forgotten = (expected.shift() as Change).revision;
-          expect(history.forgotten).toBe(forgotten);
-        }
-        expect([...history.after(0)]).toEqual(expected);
-        for (const after of [forgotten + 3, revision - 500, revision])
-          expect([...history.after(after)]).toEqual(expected.filter((change) => change.revision > after));
-      }),
-    );
-  });
+  it.each([0, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 52])(
+    'keeps the latest changes that fit, from revision %i',
+    async (first) => {
+      const sizes = fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 200, size: 'max' });
+      await fc.assert(
+        fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 50, max: 900 }), sizes, (count, bytes, all) => {
+          const history = new ChangeHistory<Change>(count, bytes);
+          history.skipTo(first);
+          const expected: Change[] = [];
+          let [revision, forgotten] = [first, first];
+          for (const [at, size] of all.entries()) {
+            revision += size === 60 ? 1_000 : 1;
+            const change = { key: `${at}`, revision, bytes: size };
+            history.add(change);
+            expected.push(change);
+            while (expected.length > count || expected.reduce((sum, each) => sum + each.bytes, 0) > bytes)
+              forgotten = (expected.shift() as Change).revision;
+            expect(history.forgotten).toBe(forgotten);
+          }
+          expect([...history.after(0)]).toEqual(expected);
+          for (const after of [forgotten + 3, revision - 500, revision])
+            expect([...history.after(after)]).toEqual(expected.filter((change) => change.revision > after));
+        }),
+      );
+    },
+  );
 });

@@ -1,6 +1,6 @@
 import { compareIds, fingerprint, type Ticks } from '@troupe/protocol';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../state-machine.ts';
 import { keyValue } from './key-value.ts';
@@ -117,8 +117,8 @@ function essence(result: ReturnType<typeof machine.apply>): unknown {
 }
 
 describe('the key-value machine', () => {
-  it('behaves like a Map, with leases, ranges and changes, before and after a restore', () => {
-    fc.assert(
+  it('behaves like a Map, with leases, ranges and changes, before and after a restore', async () => {
+    await fc.assert(
       fc.property(steps, fc.nat(), key, fc.option(key, { nil: undefined }), (all, restoredAt, from, to) => {
         const oracle = new Oracle();
         let state: KeyValueState = machine.create();
@@ -172,7 +172,7 @@ describe('the key-value machine', () => {
     expect(keptMax).toBeLessThan(count / 40);
   });
 
-  it('takes a consistent snapshot incrementally while commands are applied, and restores it incrementally', () => {
+  it('takes a consistent snapshot incrementally while commands are applied, and restores it incrementally', async () => {
     // A few of these values fill one snapshot part.
     const large = fc.nat({ max: 9 }).map((digit) => String(digit).repeat(20_000));
     const change = fc.oneof(
@@ -181,7 +181,7 @@ describe('the key-value machine', () => {
       command,
     );
     let pauses = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(change, { minLength: 20, maxLength: 40 }),
         fc.array(change, { maxLength: 40 }),

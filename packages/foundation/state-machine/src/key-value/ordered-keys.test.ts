@@ -1,5 +1,5 @@
 import { compareIds } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BLOCK_MAX, OrderedKeys } from './ordered-keys.ts';
 
@@ -7,9 +7,9 @@ const sorted = (keys: Iterable<string>) => [...keys].sort(compareIds);
 const key = fc.oneof(fc.string({ maxLength: 2 }), fc.nat({ max: 50 }).map(String));
 
 describe('ordered keys', () => {
-  it('behave like a sorted set', () => {
+  it('behave like a sorted set', async () => {
     const act = fc.tuple(fc.boolean(), key);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 300 }), key, (acts, from) => {
         const keys = new OrderedKeys();
         const oracle = new Set<string>();

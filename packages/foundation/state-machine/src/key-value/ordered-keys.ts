@@ -67,7 +67,7 @@ export class OrderedKeys {
   *before(end: string | undefined): Generator<string, void> {
     for (let at = end === undefined ? this.blocks.length - 1 : this.blockOf(end); at >= 0; at--) {
       const block = this.blocks[at] as string[];
-      for (let index = end === undefined ? block.length : placeOf(block, end); index-- > 0; )
+      for (let index = end === undefined ? block.length : placeOf(block, end); index-- > 0;)
         yield block[index] as string;
     }
   }

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decimalLength } from './decimal-length.ts';
 import { plainSize } from './plain-data.ts';
@@ -7,11 +7,11 @@ const expectExact = (value: bigint): void => {
   expect(decimalLength(value)).toBe(value.toString().length);
 };
 
-it('equals the length of the decimal text, also around each power of ten', () => {
+it('equals the length of the decimal text, also around each power of ten', async () => {
   for (let power = 0n; power <= 400n; power++)
     for (const beside of [-1n, 0n, 1n]) for (const sign of [1n, -1n]) expectExact(sign * (10n ** power + beside));
   for (const beside of [-1n, 0n, 1n]) expectExact(10n ** 50_000n + beside);
-  fc.assert(fc.property(fc.bigInt({ min: -(2n ** 4_000n), max: 2n ** 4_000n }), expectExact));
+  await fc.assert(fc.property(fc.bigInt({ min: -(2n ** 4_000n), max: 2n ** 4_000n }), expectExact));
 });
 
 it('does not block a member for an election timeout on a very large number', () => {

@@ -1,6 +1,6 @@
 import { clonePlain, fingerprint } from '@troupe/protocol';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { plainFromBytes, plainToBytes } from './plain-bytes.ts';
 import { plainCopy, plainSize } from './plain-data.ts';
@@ -26,8 +26,8 @@ const plain = fc.letrec<{ value: unknown }>((tie) => ({
 })).value;
 
 describe('plain data as bytes', () => {
-  it('round-trips', () => {
-    fc.assert(
+  it('round-trips', async () => {
+    await fc.assert(
       fc.property(plain, (value) => {
         const back = plainFromBytes(plainToBytes(value));
         expect(fingerprint(back)).toBe(fingerprint(value));
@@ -37,11 +37,11 @@ describe('plain data as bytes', () => {
     );
   });
 
-  it('encodes long text as varints of its code units, ASCII or not, and reads it back', () => {
+  it('encodes long text as varints of its code units, ASCII or not, and reads it back', async () => {
     const other = fc.constantFrom('', 'é', '\u0080', '\u00c3\u00a9', '\ufeff', '\ufffd', '\ud800', '😀');
     const ascii = fc.string({ unit: 'binary-ascii', maxLength: 300, size: 'max' });
     const unitsOf = (text: string) => text.split('').flatMap((unit) => [...plainToBytes(unit).subarray(2)]);
-    fc.assert(
+    await fc.assert(
       fc.property(ascii, other, ascii, (before, between, after) => {
         const text = before + between + after;
         const units = unitsOf(text);
@@ -63,19 +63,19 @@ describe('plain data as bytes', () => {
     expect([back['a'], back['constructor']]).toEqual([1, undefined]);
   });
 
-  it('does not depend on which objects are shared', () => {
+  it('does not depend on which objects are shared', async () => {
     const part = { x: 1 };
     const shared = plainToBytes({ a: part, b: [part, part] });
     expect(plainToBytes({ a: { x: 1 }, b: [{ x: 1 }, { x: 1 }] })).toEqual(shared);
-    fc.assert(
+    await fc.assert(
       fc.property(plain, (value) => {
         expect(plainToBytes([value, value])).toEqual(plainToBytes([value, clonePlain(value)]));
       }),
     );
   });
 
-  it('is copied to an equal value that shares nothing', () => {
-    fc.assert(
+  it('is copied to an equal value that shares nothing', async () => {
+    await fc.assert(
       fc.property(plain, (value) => {
         expect(plainToBytes(plainCopy(value)?.copy)).toEqual(plainToBytes(value));
       }),
@@ -112,8 +112,8 @@ describe('plain data as bytes', () => {
     expect(back).toEqual({ view: new Uint8Array([1, 2, 3]) });
   });
 
-  it('rejects truncated, extended or invalid bytes, and never hangs', () => {
-    fc.assert(
+  it('rejects truncated, extended or invalid bytes, and never hangs', async () => {
+    await fc.assert(
       fc.property(plain, fc.nat(), fc.nat({ max: 255 }), (value, at, byte) => {
         const bytes = plainToBytes(value);
         const cut = bytes.slice(0, at % bytes.length);
@@ -160,8 +160,8 @@ describe('plain data as bytes', () => {
     expect(plainToBytes(plainFromBytes(plainToBytes(around)))).toEqual(plainToBytes(around));
   });
 
-  it('has a size close to its encoded length', () => {
-    fc.assert(
+  it('has a size close to its encoded length', async () => {
+    await fc.assert(
       fc.property(fc.string(), fc.uint8Array(), (text, bytes) => {
         const size = plainSize({ text, bytes }) as number;
         expect(size).toBeGreaterThanOrEqual(text.length + bytes.length);

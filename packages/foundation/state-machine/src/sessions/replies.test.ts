@@ -1,5 +1,5 @@
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Replies } from './replies.ts';
 
@@ -19,9 +19,9 @@ class Naive {
 }
 
 describe('replies', () => {
-  it('are kept from the first unacknowledged one on, as a Map would keep them', () => {
+  it('are kept from the first unacknowledged one on, as a Map would keep them', async () => {
     const step = fc.record({ forgets: fc.boolean(), ahead: fc.oneof(fc.nat({ max: 20 }), fc.nat({ max: 300 })) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const replies = new Replies<object>();
         const naive = new Naive();

@@ -1,5 +1,5 @@
 import { type Ticks, ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { keyValue } from '../key-value/key-value.ts';
 import { plainFromBytes, plainToBytes } from '../plain/plain-bytes.ts';
@@ -158,7 +158,7 @@ describe('client sessions', () => {
     expect(applied()).toEqual([]);
   });
 
-  it('apply a block of commands as they would apply each one', () => {
+  it('apply a block of commands as they would apply each one', async () => {
     const sequences = fc.array(fc.nat({ max: 8 }), { minLength: 1, maxLength: 8 });
     const batch = fc.record({
       session: fc.nat({ max: 4 }),
@@ -166,7 +166,7 @@ describe('client sessions', () => {
       sequences,
       passed: fc.nat({ max: 60 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(batch, { maxLength: 12 }), (batches) => {
         const [alone, together] = [machine.create(), machine.create()];
         let at = { index: 0 as LogIndex, time: 0 as Ticks };
@@ -191,7 +191,7 @@ describe('client sessions', () => {
     expect(() => withSessions(list, { sessionsMax: 0 })).toThrow('sessionsMax');
   });
 
-  it('apply each command at most once and answer duplicates consistently, in any arrival order', () => {
+  it('apply each command at most once and answer duplicates consistently, in any arrival order', async () => {
     const step = fc.record({
       session: fc.nat({ max: 3 }),
       sequence: fc.nat({ max: 6 }),
@@ -199,7 +199,7 @@ describe('client sessions', () => {
       passed: fc.constantFrom(0, 0, 1, 60),
       restart: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (all) => {
         const { apply, applied, restart } = start();
         const answers = new Map<string, unknown>();

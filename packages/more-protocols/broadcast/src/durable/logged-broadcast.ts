@@ -341,7 +341,7 @@ function receive(state: LoggedState, entry: Entry, out: Out): void {
   if (ahead < 0) return out.ignore('a duplicate message');
   if (ahead > log.limits.entries) return out.ignore('a message that is too far ahead');
   early[origin]?.set(entry.sequence, entry);
-  for (let before = -1; before < log.entries.length; ) {
+  for (let before = -1; before < log.entries.length;) {
     before = log.entries.length;
     for (const [at, waiting] of early.entries()) {
       const next = waiting.get(received[at] as number);

@@ -20,8 +20,7 @@ export type CommitMessage =
 
 /** A record that a node persists. */
 export type CommitRecord =
-  | { readonly kind: 'vote'; readonly vote: Vote }
-  | { readonly kind: 'decision'; readonly decision: Decision };
+  { readonly kind: 'vote'; readonly vote: Vote } | { readonly kind: 'decision'; readonly decision: Decision };
 
 /** The state that survives a crash. */
 export interface CommitDurable {

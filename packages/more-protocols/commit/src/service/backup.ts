@@ -77,7 +77,7 @@ export async function* commitPages(
   // An attached handle does not know a participant that is down, and the backup needs it if it has work left.
   const { open } = await decodeLog(run.lifetime.host, new Uint8Array(Buffer.concat(pages)));
   for (const name of new Set([...participants(), ...open.values().flatMap((each) => each.participants)]))
-    for (let after: TransactionId | undefined = 0; after !== undefined; ) {
+    for (let after: TransactionId | undefined = 0; after !== undefined;) {
       const page = await readPage(name, after);
       const bytes = plainToBytes(page);
       run.copied(bytes.length);

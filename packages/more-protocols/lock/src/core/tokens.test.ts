@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type LockServer, serverBackend } from './server.ts';
 import { lockTable } from './table.ts';
@@ -11,7 +11,7 @@ const event = fc.record({
   delay: fc.constantFrom(1, 1_000, 3_600_000),
 });
 
-it('keeps tokens increasing through any series of losses, for new and for running clients', () => {
+it('keeps tokens increasing through any series of losses, for new and for running clients', async () => {
   const property = fc.property(fc.array(event, { maxLength: 12 }), (events) => {
     let [table, time, highest] = [lockTable.create(), Date.UTC(2030, 0), 0];
     const server: LockServer = {
@@ -32,5 +32,5 @@ it('keeps tokens increasing through any series of losses, for new and for runnin
         });
     }
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

@@ -42,7 +42,7 @@ export function sagaBackup(
 async function* localPages(run: BackupRun, connection: Connection): AsyncGenerator<BackupPage, void> {
   const { host, name } = run.lifetime;
   const copy = `${host.randomId()}/${host.now()}`;
-  for (let from = 0; ; ) {
+  for (let from = 0; ;) {
     const { timeout, signal } = run.limits();
     const page = (await connection.call({ kind: 'copy', copy, from }, timeout, signal)) as CopyPage | null;
     if (page === null) {

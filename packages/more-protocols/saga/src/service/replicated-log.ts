@@ -112,7 +112,7 @@ export class ReplicatedLog implements SagaLog {
     if (epoch === null) return undefined;
     const group = await this.#group();
     const sagas: Claim['sagas'] = new Map();
-    for (let count = 0; ; ) {
+    for (let count = 0; ;) {
       const page = await group.read(count, { signal: this.#stopped.signal });
       // This renews the lease, and proves that the page has no writes of a later epoch. Resuming from those would run a
       // step twice while the newer orchestrator takes a rejection as proof that it had no effect.

@@ -138,7 +138,7 @@ export class Session {
       const wasCrashed = ({ saga }: SagaWrite) => saga?.steps.some(({ progress }) => progress && progress.crashes > 0);
       if (log.renewEvery !== undefined && this.#batch.values().some(wasCrashed))
         this.#mayBlockUntil = host.now() + log.renewEvery;
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         if (this.#batch.size === 0 && !this.#isStopping) await this.#idle();
         isLast = this.#isStopping;
         const sequence = this.#batch.size === 0 ? undefined : this.#lastSequence;

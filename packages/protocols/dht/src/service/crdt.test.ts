@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type OrSet, orSet, type PnCounter, pnCounter } from './crdt.ts';
 
@@ -9,7 +9,7 @@ const steps = fc.array(fc.tuple(replica, fc.constantFrom('up', 'down', 'merge'),
   size: 'max',
 });
 
-it('pnCounter counts every change once, however states are exchanged', () => {
+it('pnCounter counts every change once, however states are exchanged', async () => {
   const property = fc.property(steps, (list) => {
     const states: PnCounter[] = [0, 1, 2].map((id) => pnCounter.add(undefined, `${id}`, 0));
     let total = 0;
@@ -21,10 +21,10 @@ it('pnCounter counts every change once, however states are exchanged', () => {
     }
     expect(pnCounter.value(states.reduce(pnCounter.merge))).toBe(total);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-it('orSet has exactly the elements with an addition that no removal has seen', () => {
+it('orSet has exactly the elements with an addition that no removal has seen', async () => {
   const property = fc.property(steps, (list) => {
     const states: OrSet<number>[] = [0, 1, 2].map(() => orSet.remove<number>(undefined, 0));
     // The model keeps every addition and every removal, by the step that made the addition.
@@ -46,5 +46,5 @@ it('orSet has exactly the elements with an addition that no removal has seen', (
       expect(new Set(orSet.values(states[id]))).toEqual(new Set(live));
     });
   });
-  fc.assert(property);
+  await fc.assert(property);
 });

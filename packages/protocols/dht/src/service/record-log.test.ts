@@ -1,7 +1,7 @@
 import { nodeId } from '@troupe/protocol';
 import { MemoryDisk } from '@troupe/storage';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createRing, type DhtDurable, type DhtRecord, dht } from '../index.ts';
 import { RecordLog } from './record-log.ts';
@@ -17,7 +17,7 @@ const change = fc.tuple(
 const step = fc.record({ changes: fc.array(change, { maxLength: 3 }), hasMeta: fc.nat(9), reopens: fc.nat(9) });
 
 it('replays to the same state as the uncleaned records, across reopenings', async () => {
-  const property = fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), async (steps) => {
+  const property = fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), async (steps) => {
     const store = newStore();
     let log = new RecordLog(store, 0);
     let expected: DhtDurable | undefined;

@@ -27,7 +27,7 @@ const PAGE_ATTEMPTS = 10;
 export async function listKeys(connection: Connection, prefix: string, isAbandoned?: () => boolean): Promise<string[]> {
   const pages: string[][] = [];
   const failed = new Set<NodeId>();
-  for (let cursor: Cursor | null = START; cursor !== null; ) {
+  for (let cursor: Cursor | null = START; cursor !== null;) {
     const page: MergedPage = await readPage(connection, { prefix, cursor, limit: PAGE_KEYS.value }, Infinity, failed);
     pages.push(page.keys);
     cursor = page.cursor;
@@ -39,7 +39,7 @@ export async function listKeys(connection: Connection, prefix: string, isAbandon
 /** Yields all live keys with their values. @throws (rejects) TROUPE_DHT_UNAVAILABLE */
 export async function* entryPages(connection: Connection): AsyncGenerator<MergedPage, void> {
   const failed = new Set<NodeId>();
-  for (let cursor: Cursor | null = START; cursor !== null; ) {
+  for (let cursor: Cursor | null = START; cursor !== null;) {
     const range = { prefix: '', cursor, limit: PAGE_KEYS.value, withValues: true };
     const page: MergedPage = await readPage(connection, range, Infinity, failed);
     yield page;

@@ -81,7 +81,7 @@ export function feedMutatedFrames(authentication: Authentication, count: number)
   const before = print();
   const random = new Random(count);
   const pick = () => frames[random.below(frames.length)] as Uint8Array;
-  for (let fed = 0; fed < count; ) {
+  for (let fed = 0; fed < count;) {
     const frame = mutate(pick(), pick(), random);
     if (isGenuine(frame, originals)) continue;
     driver.message(cluster.now, nameOf(0), frame);

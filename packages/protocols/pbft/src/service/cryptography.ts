@@ -2,7 +2,7 @@
 import { diffieHellman, hash, hkdfSync, sign, verify } from 'node:crypto';
 import { boundDigest } from '../core/membership.ts';
 import type { Cryptography, Verifier } from '../index.ts';
-import { type KeySet, type NamedKeys, privateKey, publicKey, publicKeysOf } from './keys.ts';
+import { type KeySet, type NamedKeys, privateKey, publicKey } from './keys.ts';
 
 const SHA256_BLOCK_BYTES = 64;
 const SHA256_BYTES = 32;
@@ -39,9 +39,8 @@ export function unboundVerifier(keys: KeySet): Verifier {
 /** Returns the cryptography of the replica or client whose private keys come first in `keys`. */
 export function cryptographyOf(keys: KeySet, macEpoch = 0): Cryptography {
   const own = keys.privateKeys[0] as NamedKeys;
-  const listed = publicKeysOf(keys, own.name) as NamedKeys;
-  const signingKey = privateKey(own, listed, 'signing');
-  const agreementKey = privateKey(own, listed, 'agreement');
+  const signingKey = privateKey(own, 'signing');
+  const agreementKey = privateKey(own, 'agreement');
   const macs = new Map<string, (digest: string) => string>();
   for (const peer of [...keys.replicas, ...keys.clients]) {
     const secret = diffieHellman({ privateKey: agreementKey, publicKey: publicKey(peer, 'agreement') });

@@ -44,11 +44,7 @@ export interface GenerateKeysOptions {
 
 const CURVES = { signing: 'Ed25519', agreement: 'X25519' } as const;
 type Use = keyof typeof CURVES;
-/** The DER bytes that precede a raw private key (RFC 8410), in hexadecimal. */
-const PKCS8_HEADERS = {
-  signing: '302e020100300506032b657004220420',
-  agreement: '302e020100300506032b656e04220420',
-} as const;
+const KEY_TYPES = { signing: 'ed25519', agreement: 'x25519' } as const;
 
 /** Names are also file names, so they are limited to characters that every file system accepts. */
 const NAME = /^\w[\w.-]{0,99}$/;
@@ -86,8 +82,7 @@ export function deriveKeys(options: GenerateKeysOptions, secret: string): KeySet
 
 /** On both curves, any 32 random bytes are a private key. */
 export function deriveKey(secret: string, name: string, use: Use): KeyObject {
-  const key = Buffer.from(PKCS8_HEADERS[use] + hash('sha256', `${secret} ${use} ${name}`), 'hex');
-  return createPrivateKey({ format: 'der', type: 'pkcs8', key });
+  return fromRawKey(hash('sha256', `${secret} ${use} ${name}`, 'buffer'), use);
 }
 
 /**
@@ -105,7 +100,7 @@ export function checkKeySet(keys: KeySet): void {
   for (const own of keys.privateKeys) {
     const listed = publicKeysOf(keys, own.name);
     const matches = (use: Use): boolean =>
-      listed !== undefined && createPublicKey(privateKey(own, listed, use)).equals(publicKey(listed, use));
+      listed !== undefined && createPublicKey(privateKey(own, use)).equals(publicKey(listed, use));
     if (matches('signing') && matches('agreement')) continue;
     throw serviceError(
       'TROUPE_PBFT_KEYS_FOREIGN',
@@ -139,8 +134,12 @@ export function publicKey(keys: NamedKeys, use: Use): KeyObject {
   return createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: CURVES[use], x: keys[use] } });
 }
 
-export function privateKey(own: NamedKeys, listed: NamedKeys, use: Use): KeyObject {
-  return createPrivateKey({ format: 'jwk', key: { kty: 'OKP', crv: CURVES[use], d: own[use], x: listed[use] } });
+export function privateKey(own: NamedKeys, use: Use): KeyObject {
+  return fromRawKey(Buffer.from(own[use], 'base64url'), use);
+}
+
+function fromRawKey(key: Buffer, use: Use): KeyObject {
+  return createPrivateKey({ format: 'raw-private', asymmetricKeyType: KEY_TYPES[use], key });
 }
 
 export function isName(name: unknown): boolean {

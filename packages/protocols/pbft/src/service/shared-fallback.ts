@@ -28,7 +28,7 @@ export async function shareFallback(lifetime: Lifetime, members: StartedMembers)
   const reportOf = async (id: string): Promise<FallbackReport['fallback']> =>
     (await askCheck<FallbackReport>(host, find(id), { kind: 'applied-position' }, ASK))?.fallback;
   const start = host.now();
-  for (let left = local(); left.length > 0 && !lifetime.isClosed; ) {
+  for (let left = local(); left.length > 0 && !lifetime.isClosed;) {
     const reports = await Promise.all(left.map(reportOf));
     const at = reports.findIndex((report) => report?.phase === 'used');
     const [user, position] = [left[at], reports[at]?.position];

@@ -56,7 +56,7 @@ export class RaftMemberGroup implements MemberGroup {
     const { record } = this.#roster;
     const id = nodeId(member);
     let wasMember = false;
-    for (const left = this.#timeLeft(options); membersOf(await this.#configuration(id, left())).includes(id); ) {
+    for (const left = this.#timeLeft(options); membersOf(await this.#configuration(id, left())).includes(id);) {
       if (returns && !wasMember) await record.setIntent(id, 'expected');
       wasMember = true;
       await this.#membership.remove(id, left()).catch((error: unknown) => {

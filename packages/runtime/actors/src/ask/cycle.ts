@@ -12,7 +12,7 @@ export function cyclePath(pending: PendingAsk, caller: Cell): string[] | undefin
   if (target.cell === caller) return [caller.toString(), target.toString()];
   if (waitsForEndOf(caller, target.cell)) return [target.toString(), caller.toString(), target.toString()];
   // The chain ends at a settled ask, because its caller is no longer waiting.
-  for (let request = pending.parent; request !== undefined && !request.settled; ) {
+  for (let request = pending.parent; request !== undefined && !request.settled;) {
     const local: PendingAsk | undefined = request.local;
     if (local === undefined) {
       const at = indexIn(request.chain, target);

@@ -8,7 +8,7 @@ interface Ask {
 
 const sorted = (map: Map<number, Ask>): Ask[] => [...map.values()].sort((a, b) => a.correlation - b.correlation);
 
-test('behaves like a map by correlation id, whatever ids another node uses', () => {
+test('behaves like a map by correlation id, whatever ids another node uses', async () => {
   // Ids that collide at every ring size, consecutive ids, and the extremes of 32 bits.
   const correlation = fc.oneof(
     fc.nat(200),
@@ -16,7 +16,7 @@ test('behaves like a map by correlation id, whatever ids another node uses', () 
     fc.constantFrom(1, 0x7fff_ffff, 0x8000_0000, 0xffff_fffe),
   );
   const step = fc.record({ correlation, adds: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
       const asks = new InFlight<Ask>();
       const model = new Map<number, Ask>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Interface } from '../definition/interface.ts';
 import { causalOrder } from './causal-order.ts';
@@ -78,8 +78,8 @@ describe('trace memory', () => {
     }
   });
 
-  it('reads events that share a slot as if each had its own', () => {
-    fc.assert(
+  it('reads events that share a slot as if each had its own', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(99), { minLength: 1, maxLength: 200 }), fc.boolean(), (draws, isStamped) => {
         const [shared, apart] = [stage(16, undefined, isStamped), stage(16, undefined, isStamped)];
         let [lamport, sent, at] = [1, 1, 0];

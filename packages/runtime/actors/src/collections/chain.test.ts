@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Chain, type Link } from './chain.ts';
 
@@ -14,9 +14,9 @@ class Member implements Link<Member> {
 
 const numbers = (members: Iterable<Member>): number[] => Array.from(members, ({ number }) => number);
 
-test('backward iteration visits every remaining member and no new one, whatever is added or removed meanwhile', () => {
+test('backward iteration visits every remaining member and no new one, whatever is added or removed meanwhile', async () => {
   const step = fc.oneof(fc.constant('read'), fc.constant('add'), fc.nat(30));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 20 }), fc.array(step, { maxLength: 60 }), (size, steps) => {
       const chain = new Chain<Member>();
       const all = Array.from({ length: size }, (_, number) => new Member(number));

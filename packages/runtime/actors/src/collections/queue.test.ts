@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Queue } from './queue.ts';
 
-it('a queue behaves like an array, and does not retain removed items', () => {
+it('a queue behaves like an array, and does not retain removed items', async () => {
   const step = fc.tuple(fc.constantFrom('push', 'shift', 'promote'), fc.nat(40));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
       const queue = new Queue<number>();
       const model: number[] = [];

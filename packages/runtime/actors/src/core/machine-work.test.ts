@@ -51,7 +51,7 @@ it('a machine yields during a slow command, and applies later commands after it'
   await Promise.resolve();
   turn();
   expect(done).toEqual([1]);
-  for (let before = 1; turns.length > 0; ) {
+  for (let before = 1; turns.length > 0;) {
     turn();
     // At most one step per turn.
     expect(done.filter((each) => each === 'pause').length).toBeLessThanOrEqual(before++);

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { statsBlock } from '../kernel/stats.ts';
 import { Allowance } from './allowance.ts';
 
-it('shows the longest timeout of the running calls', () => {
-  fc.assert(
+it('shows the longest timeout of the running calls', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), fc.integer({ min: 1, max: 4 })), { size: 'medium' }), (changes) => {
       const stats = statsBlock();
       const allowance = new Allowance(stats, 0);

@@ -320,7 +320,7 @@ function withSupervisors(actors: readonly ActorSnapshot[]): {
   const isSupervised = (actor: ActorSnapshot): boolean => {
     const path: string[] = [];
     let answer: boolean | undefined;
-    for (let at: ActorSnapshot | undefined = actor; answer === undefined; ) {
+    for (let at: ActorSnapshot | undefined = actor; answer === undefined;) {
       if (at === undefined || path.includes(keyOf(at))) answer = false;
       else {
         answer = known.get(keyOf(at)) ?? (at.parent === undefined ? true : undefined);

@@ -23,7 +23,7 @@ function connect(ticksPerSegment: number, change: (packet: core.Packet) => core.
   const tick = () => {
     core.tick(sender, senderOut);
     core.tick(receiver, receiverOut);
-    for (busyTicks++; forth[0] && (!forth[0].segment || busyTicks >= ticksPerSegment); ) {
+    for (busyTicks++; forth[0] && (!forth[0].segment || busyTicks >= ticksPerSegment);) {
       if (forth[0].segment) busyTicks = 0;
       core.receive(receiver, forth.shift() as core.Packet, receiverOut);
     }

@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { copyOfBytes, hostBytes, putBytes, strictUtf8, utf8Length } from './host-bytes.ts';
 
 const text = fc.oneof(fc.string({ unit: 'binary', maxLength: 60 }), fc.string({ maxLength: 60 }));
 
-test('bytes are copied to and from shared memory intact, at any length and offset', () => {
-  fc.assert(
+test('bytes are copied to and from shared memory intact, at any length and offset', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 600 }), fc.nat(20), fc.nat(20), (bytes, before, at) => {
       const source = new Uint8Array([...new Uint8Array(before), ...bytes]).subarray(before);
       const shared = hostBytes(new Uint8Array(new SharedArrayBuffer(700)).fill(7));
@@ -19,8 +19,8 @@ test('bytes are copied to and from shared memory intact, at any length and offse
   );
 });
 
-test('utf8Length equals the encoded length', () => {
-  fc.assert(
+test('utf8Length equals the encoded length', async () => {
+  await fc.assert(
     fc.property(text, (value) => {
       expect(utf8Length(value)).toBe(new TextEncoder().encode(value).length);
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Packr } from 'msgpackr';
 import { describe, expect, it } from 'vitest';
 import { isPlainMessagePack } from './plain-message-pack.ts';
@@ -6,11 +6,11 @@ import { isPlainMessagePack } from './plain-message-pack.ts';
 const packr = new Packr({ useRecords: false, variableMapSize: true });
 
 describe('isPlainMessagePack', () => {
-  it('accepts what msgpackr writes for plain values, and rejects it with a byte missing or added', () => {
+  it('accepts what msgpackr writes for plain values, and rejects it with a byte missing or added', async () => {
     const many = Array.from({ length: 70_000 }, (_, index) => index - 35_000);
     const wide = [20, 70_000].map((size) => Object.fromEntries(many.slice(0, size).map((key) => [`k${key}`, key])));
     const sized = [200, 300, 70_000].flatMap((size) => ['x'.repeat(size), new Uint8Array(size), many.slice(0, size)]);
-    const random = fc.sample(fc.jsonValue({ maxDepth: 6 }), { numRuns: 500, seed: 1 });
+    const random = await fc.sample(fc.jsonValue({ maxDepth: 6 }), { numRuns: 500, seed: 1 });
     for (const value of [undefined, 2n ** 60n, -(2n ** 60n), 0.5, 2 ** 31, ...wide, ...sized, ...random]) {
       const bytes = packr.pack(value);
       expect(isPlainMessagePack(bytes)).toBe(true);

@@ -2,7 +2,7 @@ import { isTroupeError } from '@troupe/protocol';
 import { Random } from '@troupe/protocol/testing';
 import { sendable } from '@troupe/test/arbitrary-value';
 import { difference } from '@troupe/test/difference';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Ext, Token } from '../bytes/wire.ts';
 import { Encoder } from '../encode/encoder.ts';
@@ -40,12 +40,11 @@ describe('malformed frames', () => {
     expect(accepted).toBeGreaterThan(1000);
   });
 
-  test('never crash the decoder: 60,000 mutated frames', () => {
+  test('never crash the decoder: 60,000 mutated frames', async () => {
     const random = new Random(2);
     const decoder = new Decoder();
-    const frames = fc
-      .sample(sendable, { numRuns: 400, seed: 3 })
-      .map((value) => new Encoder({ inspector }).encode(value));
+    const values = await fc.sample(sendable, { numRuns: 400, seed: 3 });
+    const frames = values.map((value) => new Encoder({ inspector }).encode(value));
     let refused = 0;
     for (let round = 0; round < 60_000; round++) {
       const frame = Uint8Array.from(frames[round % frames.length] as Uint8Array);
@@ -72,8 +71,8 @@ describe('malformed frames', () => {
     }
   });
 
-  test('include every truncated frame, and a frame with trailing bytes', () => {
-    for (const value of fc.sample(sendable, { numRuns: 100, seed: 5 })) {
+  test('include every truncated frame, and a frame with trailing bytes', async () => {
+    for (const value of await fc.sample(sendable, { numRuns: 100, seed: 5 })) {
       const frame = new Encoder({ inspector }).encode(value);
       const decoder = new Decoder();
       const ends = Array.from({ length: Math.min(frame.length, 500) }, (_, index) => frame.length - 1 - index);

@@ -1,7 +1,7 @@
 import { Random } from '@troupe/protocol/testing';
 import { sendable } from '@troupe/test/arbitrary-value';
 import { difference } from '@troupe/test/difference';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { Encoder } from '../encode/encoder.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
@@ -30,18 +30,18 @@ describe('a decoder of untrusted input', () => {
     expect(compile).toHaveBeenCalledTimes(2);
   });
 
-  test('decodes values faithfully', () => {
+  test('decodes values faithfully', async () => {
     const special = [JSON.parse('{"__proto__":{"admin":true},"toString":1}'), { b: 1, 2: 2, 900: 3 }, { 1: 1, a: 2 }];
-    for (const value of [...special, ...fc.sample(sendable, { numRuns: 150, seed: 7 })]) {
+    for (const value of [...special, ...(await fc.sample(sendable, { numRuns: 150, seed: 7 }))]) {
       const decoder = new Decoder({ untrusted: true });
       for (const frame of repeated(value)) expect(difference(decode(decoder, frame), value)).toBeUndefined();
     }
   });
 
-  test('throws only TROUPE_FRAME_MALFORMED for corrupt frames', () => {
+  test('throws only TROUPE_FRAME_MALFORMED for corrupt frames', async () => {
     const random = new Random(4);
     const codes = new Set<unknown>();
-    for (const value of fc.sample(sendable, { numRuns: 100, seed: 8 })) {
+    for (const value of await fc.sample(sendable, { numRuns: 100, seed: 8 })) {
       const decoder = new Decoder({ untrusted: true });
       const frames = repeated({ value });
       for (const frame of frames) decode(decoder, frame);

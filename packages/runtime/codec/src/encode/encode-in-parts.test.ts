@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { dubious, sendable } from '@troupe/test/arbitrary-value';
 import { difference } from '@troupe/test/difference';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decoder } from '../decode/decoder.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
@@ -18,10 +18,10 @@ const codeOf = (attempt: () => unknown): unknown => {
   }
 };
 
-test('a value round-trips with any part size, interleaved with ordinary frames', () => {
+test('a value round-trips with any part size, interleaved with ordinary frames', async () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
-  fc.assert(
+  await fc.assert(
     fc.property(sendable, fc.nat(200), (value, partBytes) => {
       for (let time = 0; time < 2; time++) {
         const frame = joined(encoder.encodeInParts(value, partBytes));
@@ -42,8 +42,8 @@ function decodedInParts(frame: Uint8Array, partBytes: number): { value: unknown;
   }
 }
 
-test('decodeInParts returns the encoded value, and rejects a truncated frame', () => {
-  fc.assert(
+test('decodeInParts returns the encoded value, and rejects a truncated frame', async () => {
+  await fc.assert(
     fc.property(sendable, fc.nat(200), (value, partBytes) => {
       const frame = joined(new Encoder({ inspector }).encodeInParts(value, partBytes));
       expect(difference(decodedInParts(frame, partBytes).value, value)).toBeUndefined();
@@ -65,10 +65,10 @@ test('decodeInParts pauses within every kind of long container', () => {
   }
 });
 
-test('encodeInParts rejects the same values as encode, and leaves the stream intact', () => {
+test('encodeInParts rejects the same values as encode, and leaves the stream intact', async () => {
   const encoder = new Encoder({ inspector });
   const decoder = new Decoder();
-  fc.assert(
+  await fc.assert(
     fc.property(dubious, fc.nat(200), (value, partBytes) => {
       const whole = codeOf(() => new Encoder({ inspector }).encode(value));
       const inParts = codeOf(() => {

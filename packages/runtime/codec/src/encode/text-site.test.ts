@@ -60,7 +60,7 @@ test('nothing is written at or beyond the limit', () => {
     const out = new ByteWriter();
     out.bind(target, limit);
     try {
-      for (let at = 3; ; ) at = site.write(out, 'abcde', at);
+      for (let at = 3; ;) at = site.write(out, 'abcde', at);
     } catch (thrown) {
       expect(thrown).toBe(OVERFLOW);
     }

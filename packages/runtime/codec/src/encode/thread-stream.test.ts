@@ -2,7 +2,7 @@
 
 import { dubious, sendable } from '@troupe/test/arbitrary-value';
 import { difference } from '@troupe/test/difference';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KEYS_MAX } from '../bytes/wire.ts';
 import { Decoder } from '../decode/decoder.ts';
@@ -95,7 +95,7 @@ const { irregular } = fc.letrec<{ irregular: unknown }>((tie) => ({
   ),
 }));
 
-test('values arrive or are rejected as in the portable encoding, whatever the stream has carried or undone', () => {
+test('values arrive or are rejected as in the portable encoding, whatever the stream has carried or undone', async () => {
   const event = fc.record({
     value: fc.oneof({ weight: 4, arbitrary: irregular }, sendable, dubious),
     times: fc.constantFrom(1, 1, 3, 3 * BURST_USES),
@@ -103,7 +103,7 @@ test('values arrive or are rejected as in the portable encoding, whatever the st
     room: fc.nat(600),
   });
   const target = new Uint8Array(new SharedArrayBuffer(1_000));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { minLength: 6, maxLength: 12 }), fc.boolean(), (events, isIrregular) => {
       const { encoder, decoder, send } = isIrregular ? irregularStream() : threadStream();
       for (const { value: inner, times, before, room } of events) {
@@ -226,14 +226,14 @@ test('rare shapes leave the table of shapes to frequent ones', () => {
   expect(encoder.encode(message)).toHaveLength(3);
 });
 
-test('a damaged frame decodes or is malformed, and an untrusted decoder rejects the forms between threads', () => {
+test('a damaged frame decodes or is malformed, and an untrusted decoder rejects the forms between threads', async () => {
   const value = list(4, (n) => ({ [`key${n % 2}`]: 'текст '.repeat(35), text: 'text '.repeat(40), big: 2n ** 90n }));
   const encodeTwice = () => {
     const stream = threadStream();
     stream.send(value);
     return { ...stream, frame: stream.encoder.encode(value) };
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.nat(255), fc.boolean(), (position, byte, isCut) => {
       const { frame, decode } = encodeTwice();
       const at = position % (isCut ? frame.length : 80);

@@ -2,7 +2,7 @@
  * Checks that the fast path and the walk produce the same bytes and errors, and that cached strings decode correctly.
  */
 import * as util from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Decoder } from '../decode/decoder.ts';
 import { nodeInspector } from '../testing/node-inspector.fixture.ts';
@@ -63,13 +63,13 @@ function practised() {
   return { fast, walking, agree };
 }
 
-test('a value like many earlier ones takes the fast path and encodes to the same bytes', () => {
+test('a value like many earlier ones takes the fast path and encodes to the same bytes', async () => {
   const { agree } = practised();
   const edges = fc.constantFrom(0, -0, 63, 64, 255, 256, 65_535, 65_536, 2 ** 31 - 1, 2 ** 31, null, undefined, true);
   const scalar = fc.oneof(edges, fc.integer(), fc.double(), fc.string({ unit: 'binary', maxLength: 14 }));
   const tag = fc.oneof(fc.constant('append'), fc.stringMatching(/^app[a-e]{0,10}$/));
   const list = fc.array(fc.oneof(scalar, scalar.map(entry)), { maxLength: 30 });
-  fc.assert(
+  await fc.assert(
     fc.property(tag, scalar, list, (type, n, entries) => {
       agree(Object.assign(message(n, [...entries]), { type }));
     }),

@@ -2,7 +2,7 @@
 import * as util from 'node:util';
 import { dubious } from '@troupe/test/arbitrary-value';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
@@ -67,48 +67,51 @@ function attempt<T>(work: () => T): T | string {
   }
 }
 
-test.each(Object.entries(FIELDS))('%s takes the fast path, with the same bytes, copies and errors', (_name, make) => {
-  const [withClasses, without] = [
-    { inspector: nodeInspector, references },
-    { inspector: valueInspector(util), references },
-  ];
-  const [fast, walking, decoder] = [new Encoder(withClasses), new Encoder(without), new Decoder({ references })];
-  const copier = new Copier(withClasses);
-  const [bytes, expected] = [new Uint8Array(1 << 20), new Uint8Array(1 << 20)];
-  let sent = 0;
-  const warmUp = (count: number): void => {
-    for (const end = sent + count; sent < end; sent++) {
-      const value = message(make(sent, sent % 3 === 0 ? 'text' : sent));
-      decoder.decode(bytes, 0, fast.encodeInto(value, bytes, 0, bytes.length));
-      walking.encodeInto(value, bytes, 0, bytes.length);
-      copier.copy(value);
-    }
-  };
-  const compare = (value: unknown, limit = bytes.length): void => {
-    warmUp(PAUSE_AFTER_MISS + 1);
-    const end = attempt(() => fast.encodeInto(value, bytes, 0, limit));
-    expect(end).toBe(attempt(() => walking.encodeInto(value, expected, 0, limit)));
-    const [copy, reference] = [copier, new Copier(without)].map((each) => attempt(() => each.copy(value)));
-    expect(util.isDeepStrictEqual(copy, reference)).toBe(true);
-    if (typeof end === 'string' || end === -1) return;
-    expect(Buffer.compare(bytes.subarray(0, end), expected.subarray(0, end))).toBe(0);
-    decoder.decode(bytes, 0, end);
-  };
+test.each(Object.entries(FIELDS))(
+  '%s takes the fast path, with the same bytes, copies and errors',
+  async (_name, make) => {
+    const [withClasses, without] = [
+      { inspector: nodeInspector, references },
+      { inspector: valueInspector(util), references },
+    ];
+    const [fast, walking, decoder] = [new Encoder(withClasses), new Encoder(without), new Decoder({ references })];
+    const copier = new Copier(withClasses);
+    const [bytes, expected] = [new Uint8Array(1 << 20), new Uint8Array(1 << 20)];
+    let sent = 0;
+    const warmUp = (count: number): void => {
+      for (const end = sent + count; sent < end; sent++) {
+        const value = message(make(sent, sent % 3 === 0 ? 'text' : sent));
+        decoder.decode(bytes, 0, fast.encodeInto(value, bytes, 0, bytes.length));
+        walking.encodeInto(value, bytes, 0, bytes.length);
+        copier.copy(value);
+      }
+    };
+    const compare = (value: unknown, limit = bytes.length): void => {
+      warmUp(PAUSE_AFTER_MISS + 1);
+      const end = attempt(() => fast.encodeInto(value, bytes, 0, limit));
+      expect(end).toBe(attempt(() => walking.encodeInto(value, expected, 0, limit)));
+      const [copy, reference] = [copier, new Copier(without)].map((each) => attempt(() => each.copy(value)));
+      expect(util.isDeepStrictEqual(copy, reference)).toBe(true);
+      if (typeof end === 'string' || end === -1) return;
+      expect(Buffer.compare(bytes.subarray(0, end), expected.subarray(0, end))).toBe(0);
+      decoder.decode(bytes, 0, end);
+    };
 
-  warmUp(8 * WALKS_BEFORE_CODE);
-  for (let n = 0; n < 20; n++) {
-    const end = fast.encodeUsual(message(make(n, n)), bytes, 0, bytes.length);
-    expect(end, `the end of value ${n}`).toBeGreaterThan(0);
-    expect(decoder.decode(bytes, 0, end)).toStrictEqual(message(make(n, n)));
-    compare(message(make(n, n)), 3 * n);
-  }
-  for (let n = 0; n < 5; n++) {
-    for (const change of CHANGES) compare(message(change(make(n, n))));
-    const twice = make(n, n);
-    compare(message(twice, twice));
-    compare(message(make(n, twice)));
-  }
-  const scalar = fc.oneof(fc.double(), fc.integer(), fc.string({ unit: 'binary' }), fc.constantFrom(null, undefined));
-  const property = fc.property(fc.nat(), fc.oneof(scalar, dubious), (n, x) => compare(message(make(n, x))));
-  fc.assert(property, { numRuns: repetitions(60) });
-});
+    warmUp(8 * WALKS_BEFORE_CODE);
+    for (let n = 0; n < 20; n++) {
+      const end = fast.encodeUsual(message(make(n, n)), bytes, 0, bytes.length);
+      expect(end, `the end of value ${n}`).toBeGreaterThan(0);
+      expect(decoder.decode(bytes, 0, end)).toStrictEqual(message(make(n, n)));
+      compare(message(make(n, n)), 3 * n);
+    }
+    for (let n = 0; n < 5; n++) {
+      for (const change of CHANGES) compare(message(change(make(n, n))));
+      const twice = make(n, n);
+      compare(message(twice, twice));
+      compare(message(make(n, twice)));
+    }
+    const scalar = fc.oneof(fc.double(), fc.integer(), fc.string({ unit: 'binary' }), fc.constantFrom(null, undefined));
+    const property = fc.property(fc.nat(), fc.oneof(scalar, dubious), (n, x) => compare(message(make(n, x))));
+    await fc.assert(property, { numRuns: repetitions(60) });
+  },
+);

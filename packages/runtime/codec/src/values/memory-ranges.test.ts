@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MemoryRanges } from './memory-ranges.ts';
 
-it('detects overlapping ranges in any order, and can forget the latest ones', () => {
+it('detects overlapping ranges in any order, and can forget the latest ones', async () => {
   const part = fc.tuple(fc.nat(40), fc.nat(5));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(part, fc.constant('forget' as const)), { maxLength: 40 }), (acts) => {
       const buffer = new ArrayBuffer(64);
       const ranges = new MemoryRanges();

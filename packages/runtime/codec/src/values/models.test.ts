@@ -1,7 +1,7 @@
 /** Checks that comparing hidden classes accepts and rejects the same values as listing properties. */
 import * as util from 'node:util';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
@@ -107,7 +107,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
     expect([spared(reading(0.25)), spared(reading(2))]).toEqual([1, 1]);
   });
 
-  test('accepts and rejects the same mutated messages as the listing path', () => {
+  test('accepts and rejects the same mutated messages as the listing path', async () => {
     const { send } = practised();
     const listing = walker(valueInspector(util));
     const changes = fc.array(fc.tuple(fc.nat(2), fc.constantFrom(...CHANGES)), { minLength: 1, maxLength: 3 });
@@ -121,7 +121,7 @@ describe.each(Object.entries(WALKERS))('%s', (_name, walker) => {
       );
     };
     for (const change of CHANGES) for (const part of [0, 1, 2]) agree([[part, change]]);
-    fc.assert(fc.property(changes, agree), { numRuns: repetitions(2_000) });
+    await fc.assert(fc.property(changes, agree), { numRuns: repetitions(2_000) });
   });
 
   test('accepts and rejects the same mutated flat messages as the listing path', () => {

@@ -1,10 +1,27 @@
-import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
+/// <reference lib="esnext.temporal" />
+import * as util from 'node:util';
 import { expect, it } from 'vitest';
+import { Decoder, Encoder, valueInspector } from '../index.ts';
 
-it('Temporal values can be sent where the runtime has them', () => {
-  const flags = 'Temporal' in globalThis ? [] : ['--harmony-temporal'];
-  expect(
-    String(execFileSync(process.execPath, [...flags, join(import.meta.dirname, '../testing/temporal.fixture.ts')])),
-  ).toBe('8 equal');
+function send<T>(value: T): T {
+  const bytes = new Encoder({ inspector: valueInspector(util) }).encode(value);
+  return new Decoder().decode(bytes, 0, bytes.length) as T;
+}
+
+it.each([
+  Temporal.Instant.from('2024-03-01T10:00:00.123456789Z'),
+  Temporal.ZonedDateTime.from('2024-10-27T02:30:00+01:00[Europe/Berlin]'),
+  Temporal.PlainDate.from('2024-02-29'),
+  Temporal.PlainDateTime.from('2024-02-29T10:00:00.000000001'),
+  Temporal.PlainTime.from('23:59:59.5'),
+  Temporal.PlainYearMonth.from('2024-02'),
+  Temporal.PlainMonthDay.from('02-29'),
+  Temporal.Duration.from({ hours: 30, minutes: 5 }),
+])('a Temporal value keeps its class and its value: %s', (value) => {
+  const received = send(value);
+  expect([received.constructor, String(received)]).toEqual([value.constructor, String(value)]);
+});
+
+it('a duration keeps its units', () => {
+  expect(send(Temporal.Duration.from({ milliseconds: 1_500 })).milliseconds).toBe(1_500);
 });

@@ -1,6 +1,6 @@
 import { dubious, sendable } from '@troupe/test/arbitrary-value';
 import { difference } from '@troupe/test/difference';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
@@ -32,9 +32,9 @@ const refusal = (attempt: () => unknown): unknown => {
 };
 
 describe('a value', () => {
-  test('round-trips through an encoder and a decoder', () => {
+  test('round-trips through an encoder and a decoder', async () => {
     const send = stream();
-    fc.assert(
+    await fc.assert(
       fc.property(sendable, (value) => {
         expect(difference(send(value), value)).toBeUndefined();
         // The second send announces its shapes, and the third refers to them by id.
@@ -45,9 +45,9 @@ describe('a value', () => {
     );
   });
 
-  test('is copied faithfully by a copier', () => {
+  test('is copied faithfully by a copier', async () => {
     const copier = new Copier({ inspector });
-    fc.assert(
+    await fc.assert(
       fc.property(sendable, (value) => {
         expect(difference(copier.copy(value), value)).toBeUndefined();
       }),
@@ -55,10 +55,10 @@ describe('a value', () => {
     );
   });
 
-  test('round-trips when generated code handles its shapes', { tags: 'full' }, () => {
+  test('round-trips when generated code handles its shapes', { tags: 'full' }, async () => {
     const send = stream();
     const copier = new Copier({ inspector });
-    fc.assert(
+    await fc.assert(
       fc.property(sendable, (value) => {
         for (let time = 0; time < 40; time++) {
           send(value);
@@ -71,11 +71,11 @@ describe('a value', () => {
     );
   });
 
-  test('gets the same error message from the encoder and the copier', () => {
+  test('gets the same error message from the encoder and the copier', async () => {
     const encoder = new Encoder({ inspector });
     const copier = new Copier({ inspector });
     let refused = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(dubious, (value) => {
         const encoded = refusal(() => encoder.encode(value));
         expect(refusal(() => copier.copy(value))).toBe(encoded);

@@ -52,7 +52,7 @@ export function writeRecord(out: Buffer, life: Buffer, first: number, batches: r
  * broken one distinguishes corruption from a torn final append. Files are reused, so old records may follow new ones.
  */
 export function* intactRecords(bytes: Buffer, start: number, life: Buffer): Generator<JournalRecord> {
-  for (let at = start; at + At.Batches <= bytes.length; ) {
+  for (let at = start; at + At.Batches <= bytes.length;) {
     const end = intactEnd(bytes, at, life);
     if (end === undefined) {
       at += RECORD_ALIGNMENT;

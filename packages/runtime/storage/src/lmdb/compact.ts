@@ -132,7 +132,7 @@ async function copyRecords(from: string, to: string, isGarbage: IsGarbage | unde
   try {
     target = await Environment.open(to);
     const records = pages.records();
-    for (let next = records.next(); next.done !== true; )
+    for (let next = records.next(); next.done !== true;)
       await target.transact((put) => {
         for (let bytes = 0; next.done !== true && bytes < COMMIT_BYTES; next = records.next()) {
           const [key, record] = next.value;

@@ -51,7 +51,7 @@ export async function lacksSpace(path: string, bytes: number): Promise<boolean> 
     const { size } = await stat(dataFile(path));
     await using file = await open(probe, 'wx');
     const piece = Buffer.alloc(Math.min(bytes, PIECE_BYTES));
-    for (let at = 0; at < bytes; ) at += (await file.write(piece, 0, piece.length, size + at)).bytesWritten;
+    for (let at = 0; at < bytes;) at += (await file.write(piece, 0, piece.length, size + at)).bytesWritten;
     return false;
   } catch (refusal) {
     return isFull(refusal);

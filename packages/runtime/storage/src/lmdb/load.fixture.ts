@@ -32,7 +32,7 @@ const { path, owner, outstanding, count, isHasty, isCompacted, entryBytes }: Loa
 function tell(what: string): void {
   if (parentPort !== null) return parentPort.postMessage(what);
   const line = Buffer.from(`${what}\n`);
-  for (let written = 0; written < line.length; ) {
+  for (let written = 0; written < line.length;) {
     try {
       written += writeSync(1, line, written);
     } catch (error) {

@@ -83,7 +83,7 @@ export class LogState {
   entries(from: number, to: number, bytesMax: number): Uint8Array[] {
     const found: Uint8Array[] = [];
     let bytes = 0;
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       for (const entry of this.run(at, to)) {
         bytes += entry.length;
         if (found.length > 0 && bytes > bytesMax) return found;
@@ -166,7 +166,7 @@ export class LogState {
     if (entries.length === 0) this.cut(from, removedFront, out);
     const added: number[] = [];
     let kept = this.tail.end;
-    for (let at = 0; at < entries.length; ) {
+    for (let at = 0; at < entries.length;) {
       const begin = at;
       let bytes = 0;
       for (; at < entries.length && bytes < BLOCK_BYTES; at++) bytes += (entries[at] as Uint8Array).length + 4;

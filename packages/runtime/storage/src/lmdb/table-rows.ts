@@ -63,7 +63,7 @@ export class TableRows {
   /** Applies a result of `encodeRows`. */
   add(bytes: Buffer, sequence: number): void {
     const { rows } = this;
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const keyAt = at + HEAD_BYTES;
       const valueAt = keyAt + bytes.readUInt16LE(at);
       const length = bytes.readUInt32LE(at + 2);

@@ -47,7 +47,7 @@ export class ValidatedKeys {
   /** Like `Environment.keys`. It reads one validated range at a time. */
   keys(start: Buffer, end: Buffer, limit: number, reverse: boolean): Buffer[] {
     let keys: Buffer[] = [];
-    for (let [low, high] = [start, end]; keys.length < limit && low.compare(high) < 0; ) {
+    for (let [low, high] = [start, end]; keys.length < limit && low.compare(high) < 0;) {
       const bound = this.cover(reverse ? high : low, reverse);
       const isLast = reverse ? bound <= textOf(low) : bound >= textOf(high);
       const middle = isLast ? (reverse ? low : high) : Buffer.from(bound, 'latin1');

@@ -12,7 +12,7 @@ const SLOTS = 6;
 /** @units milliseconds */
 const PAUSE = 2;
 
-/** Whether write transactions must wait for a slot. Web Locks need Node.js 24.5. */
+/** Whether write transactions must wait for a slot. Bun has no Web Locks. */
 export const needsWriterSlot = (): boolean => process.platform === 'darwin' && 'locks' in threads;
 
 /** Runs `work`, which holds LMDB's writer lock, and keeps a slot until it has settled. */

@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { loggerOf } from '@troupe/actors';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
 import { BatchMemory } from './batch-memory.ts';
 import { PiscinaPool } from './compute-pool.ts';
@@ -116,34 +116,29 @@ it('runs each task at most once, and fails only those that exit or are cancelled
     fc.constantFrom('large', 'exits', 'cancels itself', 'cancels next', 'of another module'),
   );
   const kinds = fc.array(kind, { maxLength: 80, size: 'max' });
-  const property = fc.asyncProperty(
-    fc.integer({ min: 1, max: 3 }),
-    fc.boolean(),
-    kinds,
-    async (threads, warm, kinds) => {
-      const started: number[] = [];
-      const { pool, submit, cancel, counts } = poolOf(warm ? { threads, threadsMin: threads } : { threads }, {
-        async run(id) {
-          started.push(id);
-          if (kinds[id] === 'cancels itself') cancel(id);
-          if (kinds[id] === 'cancels next') cancel(id + 1);
-          await setImmediate();
-          if (kinds[id] === 'exits') exit();
-          return new Uint8Array(kinds[id] === 'large' ? 1_000_000 : 1).fill(id);
-        },
-      });
-      const outcomes = await Promise.all(kinds.map((each, id) => submit(id, each === 'of another module' ? 'b' : 'a')));
-      outcomes.forEach((outcome, id) => {
-        if (outcome === 'cancelled')
-          expect(kinds[id] === 'cancels itself' || kinds[id - 1] === 'cancels next').toBe(true);
-        else expect(outcome).toBe(kinds[id] === 'exits' ? 'TROUPE_COMPUTE_LOST' : id);
-      });
-      expect(new Set(started).size).toBe(started.length);
-      expect(pool.counters()).toMatchObject({ tasksWaiting: 0, tasksRunning: 0 });
-      await pool.close();
-      expect([pool.counters().tasksEnded, counts.alive]).toEqual([started.length, 0]);
-    },
-  );
+  const property = fc.property(fc.integer({ min: 1, max: 3 }), fc.boolean(), kinds, async (threads, warm, kinds) => {
+    const started: number[] = [];
+    const { pool, submit, cancel, counts } = poolOf(warm ? { threads, threadsMin: threads } : { threads }, {
+      async run(id) {
+        started.push(id);
+        if (kinds[id] === 'cancels itself') cancel(id);
+        if (kinds[id] === 'cancels next') cancel(id + 1);
+        await setImmediate();
+        if (kinds[id] === 'exits') exit();
+        return new Uint8Array(kinds[id] === 'large' ? 1_000_000 : 1).fill(id);
+      },
+    });
+    const outcomes = await Promise.all(kinds.map((each, id) => submit(id, each === 'of another module' ? 'b' : 'a')));
+    outcomes.forEach((outcome, id) => {
+      if (outcome === 'cancelled')
+        expect(kinds[id] === 'cancels itself' || kinds[id - 1] === 'cancels next').toBe(true);
+      else expect(outcome).toBe(kinds[id] === 'exits' ? 'TROUPE_COMPUTE_LOST' : id);
+    });
+    expect(new Set(started).size).toBe(started.length);
+    expect(pool.counters()).toMatchObject({ tasksWaiting: 0, tasksRunning: 0 });
+    await pool.close();
+    expect([pool.counters().tasksEnded, counts.alive]).toEqual([started.length, 0]);
+  });
   await fc.assert(property, { numRuns: 40 });
 });
 

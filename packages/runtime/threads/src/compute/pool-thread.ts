@@ -148,7 +148,8 @@ export class PoolThread {
     const isKnown = input === undefined && this.functions.has(task.id);
     if (!this.handoff.offer(isKnown ? task.id : undefined, mayPoll)) {
       this.functions.add(task.id);
-      const transferList = input?.moved.filter(isArrayBuffer) ?? [];
+      // piscina takes an array, but infers its type from the overload of `postMessage` that takes options.
+      const transferList = (input?.moved.filter(isArrayBuffer) ?? []) as never;
       this.piscina!.run({ op: 'run', ...task, input }, { transferList }).then(this.onReply, this.fail);
     }
     this.pollUntil = mayPoll && input === undefined && this.polling.isWorthTrying() ? now + POLL_MAX : 0;

@@ -46,7 +46,7 @@ export class Doorbell {
     this.#words = words;
     this.#word = slot * SLOT_WORDS;
     this.#wake = wake;
-    for (let used = 0; used <= slot; ) {
+    for (let used = 0; used <= slot;) {
       const seen = Atomics.compareExchange(words, SLOTS_USED, used, slot + 1);
       used = seen === used ? slot + 1 : seen;
     }

@@ -38,7 +38,7 @@ export class FrameView {
 
   /** Fills a range with padding frames, wrapping around at `size`. */
   pad(position: number, bytes: number, size: number): void {
-    for (let done = 0; done < bytes; ) {
+    for (let done = 0; done < bytes;) {
       const offset = (position + done) & (size - 1);
       const length = Math.min(bytes - done, size - offset, FRAME_BYTES_MAX);
       this.words[offset >> 2] = (MAGIC << 24) | length;

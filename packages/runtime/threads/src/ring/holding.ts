@@ -155,7 +155,7 @@ export class Holding {
    */
   countSurvivors(tail: number, lastSpilled: number | undefined, blamesWaiting: boolean, parts: Set<number>): number {
     let survivors = 0;
-    for (let position = this.head; position !== tail; ) {
+    for (let position = this.head; position !== tail;) {
       const offset = position & (this.#size - 1);
       const span = this.#view.span(offset, Math.min((tail - position) | 0, this.#size - offset));
       if (span < PADDING_BYTES_MIN) break;

@@ -77,7 +77,7 @@ export class PortReceiver implements OutOfBandReceiver {
   take(id: number): OutOfBandItem | undefined {
     const kept = this.#survivors === undefined ? undefined : this.#takeKept(this.#survivors, id);
     if (kept !== undefined) return kept;
-    for (let skips = 0; skips < SKIPS_MAX; ) {
+    for (let skips = 0; skips < SKIPS_MAX;) {
       const next = this.#ahead ?? this.#receive();
       if (next === undefined) return undefined;
       this.#ahead = undefined;

@@ -52,7 +52,7 @@ export class ShapeLog implements AnnouncementLog {
     const length = Atomics.load(this.#control, SHAPES_LENGTH);
     if (length < 0 || length > this.#bytes.byteLength) return 1;
     let refused = 0;
-    for (let at = 0; at + 4 <= length; ) {
+    for (let at = 0; at + 4 <= length;) {
       const byteLength = this.#words[at >> 2]!;
       if (byteLength <= 0 || byteLength > length - at - 4) return refused + 1;
       try {

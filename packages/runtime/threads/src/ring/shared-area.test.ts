@@ -1,7 +1,7 @@
 import util from 'node:util';
 import { MessageChannel } from 'node:worker_threads';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LEAVE, SENT, TAKEN } from './frame.ts';
 import { createRingMemory, sharedAreaBytes } from './memory.ts';
@@ -26,8 +26,8 @@ function payloadOf(id: number, form: string, bytes: number): unknown {
   return form === 'invalid' ? { text, method: () => id } : { id, text };
 }
 
-test('frames of any size arrive unchanged and in order, however far the reader is behind', () => {
-  fc.assert(
+test('frames of any size arrive unchanged and in order, however far the reader is behind', async () => {
+  await fc.assert(
     fc.property(fc.array(event, { minLength: 30, maxLength: 60 }), (events) => {
       const { port1, port2 } = new MessageChannel();
       const { bell } = sleepingBell();

@@ -76,7 +76,7 @@ export class Spill {
   survivors(blamesWaiting: boolean, parts: Set<number>): number[] {
     const handles: number[] = [];
     const base = this.#half * this.#halfBytes;
-    for (let at = 0; at + RECORD_HEADER_BYTES < this.#used; ) {
+    for (let at = 0; at + RECORD_HEADER_BYTES < this.#used;) {
       const offset = base + at + RECORD_HEADER_BYTES;
       const span = this.view.span(offset, this.#used - at - RECORD_HEADER_BYTES);
       if (span < PADDING_BYTES_MIN || span !== this.view.words[(offset - RECORD_HEADER_BYTES) >> 2]) break;
@@ -135,7 +135,7 @@ export function spilledParts(control: Int32Array, view: FrameView): ReadonlySet<
   const half = Atomics.load(control, SPILL_HALF) === 1 ? 1 : 0;
   const used = Atomics.load(control, SPILL_HALF + 1 + half);
   const base = half * ((view.bytes.length / 2) & ~7);
-  for (let at = 0; at + RECORD_HEADER_BYTES < used; ) {
+  for (let at = 0; at + RECORD_HEADER_BYTES < used;) {
     const offset = base + at + RECORD_HEADER_BYTES;
     const span = view.span(offset, used - at - RECORD_HEADER_BYTES);
     if (span < PADDING_BYTES_MIN) return undefined;

@@ -2,7 +2,7 @@
 
 import { nodeInspector } from '@troupe/actors/internal';
 import { Decoder, Encoder } from '@troupe/codec';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LEAVE, SENT, TAKEN } from './frame.ts';
 import { createRingMemory, TAIL } from './memory.ts';
@@ -33,9 +33,9 @@ const frameOf = (n: number): Frame => ({
   extra: n % 13 === 0 ? [n] : undefined,
 });
 
-test('unread bytes are never overwritten, however far the reader lags and whichever frames it leaves', () => {
+test('unread bytes are never overwritten, however far the reader lags and whichever frames it leaves', async () => {
   const turns = fc.array(fc.tuple(fc.nat(400), fc.nat(400)), { minLength: 100, maxLength: 100 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(8_192, 16_384), turns, (bytes, turns) => {
       const { writer, reader, put, sink } = ring(bytes);
       let [written, offers] = [0, 0];

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest';
 import { isSupported, mustBeSupported } from './node-version.ts';
 
 it('rejects a Node.js version that is too old, and names the required one', () => {
-  expect(() => mustBeSupported('20.20.2')).toThrow(
+  expect(() => mustBeSupported('24.21.0')).toThrow(
     expect.objectContaining({
       code: 'TROUPE_NODE_VERSION',
       message:
-        'Troupe needs Node.js 24 or later, but this is 20.20.2. Install a newer version, or run the program with `npx node@24 FILE`.',
+        'Troupe needs Node.js 26 or later, but this is 24.21.0. Install a newer version, or run the program with `npx node@26 FILE`.',
     }),
   );
 });
@@ -20,7 +20,7 @@ it('rejects Deno', () => {
   }
 });
 
-it('accepts Node.js 24 and later', () => {
-  expect([isSupported('24.0.0'), isSupported('100.0.0'), isSupported('23.11.0')]).toEqual([true, true, false]);
+it('accepts Node.js 26 and later', () => {
+  expect([isSupported('26.0.0'), isSupported('100.0.0'), isSupported('25.9.0')]).toEqual([true, true, false]);
   expect(() => mustBeSupported()).not.toThrow();
 });

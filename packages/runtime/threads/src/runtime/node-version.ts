@@ -5,7 +5,7 @@
 import { threadError } from '../errors.ts';
 
 /** Matches `engines` in the packed manifests. */
-const MAJOR_LEAST = 24;
+const MAJOR_LEAST = 26;
 
 export const isSupported = (version: string): boolean => Number.parseInt(version, 10) >= MAJOR_LEAST;
 

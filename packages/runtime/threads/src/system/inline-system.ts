@@ -75,7 +75,7 @@ export async function quiet(
   times = 2,
 ): Promise<boolean> {
   const until = performance.now() + timeout;
-  for (let held = 0; ; ) {
+  for (let held = 0; ;) {
     held = (await isQuiet(Math.max(0, until - performance.now()))) ? held + 1 : 0;
     if (held === times) return true;
     if (performance.now() >= until) return false;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import type { Call, Operation } from '../history/history.ts';
 import { HistoryRecorder } from '../history/recorder.ts';
@@ -116,9 +116,9 @@ describe('small histories match the brute-force oracle', () => {
     expect([1, 2, 3, 4, 5].map((size) => strictOrders(size).length)).toEqual([1, 3, 19, 219, 4231]);
   });
 
-  it.each(LEVELS)('%s', (level) => {
+  it.each(LEVELS)('%s', async (level) => {
     const verdicts = { ok: 0, illegal: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(smallHistories(5), (lines) => {
         const history = processes(...lines);
         const { verdict } = checkCausal(history, { level });

@@ -31,13 +31,7 @@ export type CausalLevel = (typeof CAUSAL_LEVELS)[number];
  * writes, and HB the happened-before order of one process.
  */
 export type CausalPattern =
-  | 'ThinAirRead'
-  | 'CyclicCO'
-  | 'WriteCOInitRead'
-  | 'WriteCORead'
-  | 'CyclicCF'
-  | 'WriteHBInitRead'
-  | 'CyclicHB';
+  'ThinAirRead' | 'CyclicCO' | 'WriteCOInitRead' | 'WriteCORead' | 'CyclicCF' | 'WriteHBInitRead' | 'CyclicHB';
 
 /** Options for `checkCausal`. */
 export interface CausalOptions {

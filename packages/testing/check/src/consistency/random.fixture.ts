@@ -1,6 +1,6 @@
 /** Generates small histories of up to three processes, in the compact notation. A read may return any written value. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export function smallHistories(operationsMax: number): fc.Arbitrary<string[]> {
   return fc

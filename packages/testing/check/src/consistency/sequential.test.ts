@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Call, History, Operation } from '../history/history.ts';
 import { checkLinearizability } from '../linearizability/linearizability.ts';
@@ -106,7 +106,7 @@ describe('sequential consistency', () => {
     );
   });
 
-  it('matches the brute-force oracle on small histories', () => {
+  it('matches the brute-force oracle on small histories', async () => {
     const verdicts = { ok: 0, illegal: 0, unknown: 0 };
     const history = fc.tuple(smallHistories(7), fc.array(fc.nat(6), { maxLength: 2 })).map(([lines, indeterminate]) => {
       const { operations, eventCount } = processes(...lines);
@@ -118,7 +118,7 @@ describe('sequential consistency', () => {
         eventCount,
       };
     });
-    fc.assert(
+    await fc.assert(
       fc.property(history, (each) => {
         const { verdict } = checkSequential(each, register());
         verdicts[verdict]++;

@@ -110,7 +110,7 @@ class SequentialSearch<State, Input, Output> {
     const states = new Int32Array(this.#keyCount).fill(INITIAL_STATE);
     const start = this.#settled(undefined, new Int32Array(this.#programs.length), states, []);
     let furthest = start;
-    for (let frame: Frame | undefined = start; frame !== undefined; ) {
+    for (let frame: Frame | undefined = start; frame !== undefined;) {
       const exhausted = meter.spend(failedBytes + this.#space.bytes);
       if (exhausted !== undefined) return { verdict: 'unknown', exhausted };
       if (frame.next === 0) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { checkCausal } from './causal.ts';
 import { processes } from './notation.fixture.ts';
@@ -88,9 +88,9 @@ it('handles more writes than fit in one batch', () => {
 });
 
 describe('small histories match the brute-force oracle', () => {
-  it('for every set of guarantees', () => {
+  it('for every set of guarantees', async () => {
     const verdicts = { ok: 0, illegal: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(smallHistories(6), fc.subarray([...SESSION_GUARANTEES]), (lines, guarantees) => {
         const history = processes(...lines);
         const { verdict } = checkSessions(history, { guarantees });
@@ -102,9 +102,9 @@ describe('small histories match the brute-force oracle', () => {
     expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(RUNS / 50);
   });
 
-  it('and all four together are causal convergence', () => {
+  it('and all four together are causal convergence', async () => {
     const verdicts = { ok: 0, illegal: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(smallHistories(14), (lines) => {
         const history = processes(...lines);
         const { verdict } = checkSessions(history);

@@ -181,7 +181,7 @@ export class EdnReader {
   #string(isRaw = false): string {
     const begun = this.line;
     let value = '';
-    for (this.#at++; ; ) {
+    for (this.#at++; ;) {
       value += this.#countLines(this.#match(STRING_RUN));
       const next = this.#text[this.#at++];
       if (next === '"') return value;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { HistoryEvent } from './history.ts';
 import { readJsonl, writeHistory } from './jsonl.ts';
@@ -19,8 +19,8 @@ const turns = fc.array(
   }),
 );
 
-test('a history survives a write and read round trip', () => {
-  fc.assert(
+test('a history survives a write and read round trip', async () => {
+  await fc.assert(
     fc.property(turns, (drawn) => {
       const events = drawn.flatMap(({ process, input, output, end }): HistoryEvent[] => [
         { type: 'invoke', process, input },

@@ -1,5 +1,5 @@
 /** Generates small histories with random inputs and outputs, so that only some are linearizable. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { History, HistoryEvent } from './history.ts';
 import { historyOf } from './recorder.ts';
 

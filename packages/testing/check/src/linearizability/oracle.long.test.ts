@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Call, History } from '../history/history.ts';
 import { type Drawn, randomHistory } from '../history/random-history.fixture.ts';
@@ -71,26 +71,29 @@ const CASES: Readonly<Record<string, Case>> = {
   'lock without tokens': { model: lock(), operations: mutex },
 };
 
-test.each(Object.entries(CASES))('%s: the verdict is that of all permutations', (_name, { model, operations }) => {
-  const verdicts = { ok: 0, illegal: 0, unknown: 0 };
-  fc.assert(
-    fc.property(randomHistory(operations), (history) => {
-      // The oracle treats all objects as one, so this also tests partitioning.
-      const whole = allTogether(model);
-      const { verdict } = checkLinearizability(history, model);
-      verdicts[verdict]++;
-      expect(verdict).toBe(isLinearizable(history, whole) ? 'ok' : 'illegal');
-      expect(checkLinearizability(history, whole).verdict).toBe(verdict);
-    }),
-    { numRuns: RUNS },
-  );
-  expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(RUNS / 50);
-});
+test.each(Object.entries(CASES))(
+  '%s: the verdict is that of all permutations',
+  async (_name, { model, operations }) => {
+    const verdicts = { ok: 0, illegal: 0, unknown: 0 };
+    await fc.assert(
+      fc.property(randomHistory(operations), (history) => {
+        // The oracle treats all objects as one, so this also tests partitioning.
+        const whole = allTogether(model);
+        const { verdict } = checkLinearizability(history, model);
+        verdicts[verdict]++;
+        expect(verdict).toBe(isLinearizable(history, whole) ? 'ok' : 'illegal');
+        expect(checkLinearizability(history, whole).verdict).toBe(verdict);
+      }),
+      { numRuns: RUNS },
+    );
+    expect(Math.min(verdicts.ok, verdicts.illegal)).toBeGreaterThan(RUNS / 50);
+  },
+);
 
-test('the reported prefix is linearizable and maximal, and no partial order can be extended', () => {
+test('the reported prefix is linearizable and maximal, and no partial order can be extended', async () => {
   const model = casRegister();
   let seen = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(randomHistory(fc.oneof(reads, writes, cas)), (history) => {
       const [part] = checkLinearizability(history, model).partitions;
       if (part?.verdict !== 'illegal') return;
@@ -122,8 +125,8 @@ test('the reported prefix is linearizable and maximal, and no partial order can 
   expect(seen).toBeGreaterThan(RUNS / 50);
 });
 
-test('always finds a read changed to a value that was never written', () => {
-  fc.assert(
+test('always finds a read changed to a value that was never written', async () => {
+  await fc.assert(
     fc.property(randomHistory(fc.oneof(reads, writes, cas)), fc.nat(), (history, at) => {
       const done = history.operations.filter(({ input, outcome }) => input.f === 'read' && outcome === 'ok');
       const wrong = done[at % Math.max(1, done.length)];

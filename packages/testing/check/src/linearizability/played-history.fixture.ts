@@ -2,7 +2,7 @@
  * Generates medium-sized histories of clients that use a correct register. Each operation either takes effect and
  * returns, or stays pending with or without its effect. The histories are legal unless `wrong` is above 0.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Call, History } from '../history/history.ts';
 import { HistoryRecorder } from '../history/recorder.ts';
 import { drawing } from '../transactions/store.fixture.ts';
@@ -45,7 +45,7 @@ function play({ operations, clients, pending, seed, wrong }: Played): History<Ca
     }
     return true;
   };
-  for (let invoked = 0; invoked < operations || running.size > 0; ) {
+  for (let invoked = 0; invoked < operations || running.size > 0;) {
     const client = draw(clients);
     const one = running.get(client);
     if (one === undefined) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { casRegister } from '../models/register.ts';
 import { checkLinearizability } from './linearizability.ts';
@@ -7,8 +7,8 @@ import { isLinearizableByReference } from './reference.fixture.ts';
 
 const RUNS = Number(process.env['TROUPE_CHECK_RUNS'] ?? 300);
 
-test('histories of a correct register are linearizable with any share of pending operations', () => {
-  fc.assert(
+test('histories of a correct register are linearizable with any share of pending operations', async () => {
+  await fc.assert(
     fc.property(playedHistory(0), (history) => {
       expect(checkLinearizability(history, casRegister(), { bytes: 1 << 26 }).verdict).not.toBe('illegal');
     }),
@@ -16,9 +16,9 @@ test('histories of a correct register are linearizable with any share of pending
   );
 });
 
-test('longer histories get the same verdict as the unoptimized search', { tags: 'full' }, () => {
+test('longer histories get the same verdict as the unoptimized search', { tags: 'full' }, async () => {
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(playedHistory(8), (history) => {
       const expected = isLinearizableByReference(history, casRegister(), 3_000);
       if (expected === undefined) return;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Call, History, Operation } from '../history/history.ts';
 import { randomHistory } from '../history/random-history.fixture.ts';
@@ -58,7 +58,7 @@ test('a late expiry does not free the lock of a later holder with an unknown tok
   expect(checkLinearizability(recorder.history(), lock()).verdict).toBe('ok');
 });
 
-test('accepts every behavior of a real lock when its tokens are unknown', () => {
+test('accepts every behavior of a real lock when its tokens are unknown', async () => {
   const token = fc.constantFrom(1, 2, 3);
   const operation = fc.oneof(
     fc.record({ input: fc.constant({ f: 'acquire' }), output: fc.constantFrom(1, 2, 3, false, undefined, undefined) }),
@@ -69,7 +69,7 @@ test('accepts every behavior of a real lock when its tokens are unknown', () => 
     fc.record({ input: fc.record({ f: fc.constant('expire'), value: token }), output: fc.constant(null) }),
   );
   const seen = { possible: 0, impossible: 0, found: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(randomHistory<Call, unknown>(operation), (history) => {
       const possible = isPossible(history);
       const { verdict } = checkLinearizability(history, lock());

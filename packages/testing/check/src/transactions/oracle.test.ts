@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Outcome } from '../history/history.ts';
 import { checkListAppend } from './list-append.ts';
@@ -86,9 +86,9 @@ describe('small histories match the brute-force oracle', () => {
     if (verdict !== 'unknown') verdicts[verdict]++;
   };
 
-  it.each(['serializable', 'strict-serializable', 'snapshot-isolation'] as const)('for %s', (level) => {
+  it.each(['serializable', 'strict-serializable', 'snapshot-isolation'] as const)('for %s', async (level) => {
     verdicts.ok = verdicts.illegal = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(history, (transactions) => compare(transactions, level)),
       { numRuns: RUNS },
     );

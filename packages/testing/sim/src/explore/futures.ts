@@ -50,7 +50,7 @@ export class Futures<S extends CoreShape> {
 
   #takeAll(): void {
     // A newly found message may arrive in any known state of its receiver, so repeat until nothing changes.
-    for (let messages = -1; this.#isKnown && messages !== this.#messages(); ) {
+    for (let messages = -1; this.#isKnown && messages !== this.#messages();) {
       messages = this.#messages();
       for (let i = 0; i < this.#all.length && this.#isKnown; i++) this.#take(this.#all[i] as Place);
     }
@@ -90,7 +90,7 @@ export class Futures<S extends CoreShape> {
   }
 
   #sum(): void {
-    for (let changed = true; changed; ) {
+    for (let changed = true; changed;) {
       changed = false;
       for (let i = this.#all.length - 1; i >= 0; i--) {
         const place = this.#all[i] as Place;

@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { RowSet } from './row-set.ts';
 
-it('numbers rows in insertion order, like a map keyed by their text', () => {
+it('numbers rows in insertion order, like a map keyed by their text', async () => {
   const row = fc.array(fc.integer({ min: -2, max: 3 }), { minLength: 3, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(row, { maxLength: 300 }), (rows) => {
       const set = new RowSet(3);
       const map = new Map<string, number>();

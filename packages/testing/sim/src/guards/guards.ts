@@ -19,11 +19,7 @@ import { processContext } from './process-context.ts';
 import { QUERIES, rememberingFiles, sqlite, statementChangesFile } from './sqlite.ts';
 
 export type GuardCode =
-  | 'TROUPE_SIM_TIME'
-  | 'TROUPE_SIM_TIMER'
-  | 'TROUPE_SIM_RANDOM'
-  | 'TROUPE_SIM_NETWORK'
-  | 'TROUPE_SIM_ESCAPE';
+  'TROUPE_SIM_TIME' | 'TROUPE_SIM_TIMER' | 'TROUPE_SIM_RANDOM' | 'TROUPE_SIM_NETWORK' | 'TROUPE_SIM_ESCAPE';
 export type AnyFunction = (...args: unknown[]) => unknown;
 
 /** Handles a call in place of a guarded function. `original` calls that function with the same receiver. */

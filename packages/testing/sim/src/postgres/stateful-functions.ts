@@ -14,7 +14,7 @@ export class StatefulFunctions {
 
   constructor(engine: Engine) {
     const others = new Set(engine.query(STORED).map((row): [name: string, source: string] => JSON.parse(row)));
-    for (let size = -1; size !== others.size; ) {
+    for (let size = -1; size !== others.size;) {
       size = others.size;
       for (const entry of others) {
         const [name, source] = entry;

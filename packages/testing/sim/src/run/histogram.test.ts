@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addHistogram, type Histogram, summarize } from './histogram.ts';
 
-test('a histogram gives the lower median and the extremes of the counts added to it', () => {
-  fc.assert(
+test('a histogram gives the lower median and the extremes of the counts added to it', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.oneof(fc.nat(3), fc.nat())), (counts) => {
       const histogram: Histogram = {};
       for (const count of counts) addHistogram(histogram, { [count]: 1 });

@@ -163,7 +163,7 @@ class Shrinker {
       length >= 1 && !this.#isSpent;
       length = length === 1 ? 0 : Math.ceil(length / 2)
     ) {
-      for (let end = count(); end > 0 && !this.#isSpent; ) {
+      for (let end = count(); end > 0 && !this.#isSpent;) {
         const from = Math.max(0, end - length);
         const chosen = new Set(concerned().slice(from, end));
         const accepted = await this.#try(this.#kept.spans.map((span) => (chosen.has(span) ? change(span) : span)));

@@ -66,7 +66,7 @@ describe('seeds in worker threads', () => {
 
   it('terminates the worker, not the process, if the parent is too busy to monitor it', { tags: 'full' }, async () => {
     const busy = setInterval(() => {
-      for (const begun = performance.now(); performance.now() - begun < 1_000; );
+      for (const begun = performance.now(); performance.now() - begun < 1_000;);
     }, 5);
     try {
       const { found } = await simulate(options('greedy in a tight loop', { heapMegabytes: 64, workers: 1 }));

@@ -106,7 +106,7 @@ export class PostgresReader implements StoreReader {
   async types(): Promise<string[]> {
     const types: string[] = [];
     const text = `SELECT type FROM "${this.table}" WHERE type > $1 ORDER BY type LIMIT 1`;
-    for (let rows = [{ type: Buffer.alloc(0) }]; (rows = await this.query(text, rows[0]?.type))[0] !== undefined; )
+    for (let rows = [{ type: Buffer.alloc(0) }]; (rows = await this.query(text, rows[0]?.type))[0] !== undefined;)
       types.push(textOf(rows[0].type));
     return types.filter(isEntityType);
   }
@@ -136,7 +136,7 @@ export class PostgresReader implements StoreReader {
           SELECT key, value FROM ${this.table}_items WHERE ${this.ofEntity} AND key >= $3 AND key < $4
           ORDER BY key LIMIT ${limit}) AS candidate) AS summed
       WHERE before < ${PAGE_BYTES.value} ORDER BY key`;
-    for (let start = textBytes(prefix); ; ) {
+    for (let start = textBytes(prefix); ;) {
       const rows = await this.query<{ key: Buffer; value: Buffer }>(text, ...bytesOf(id), start, boundsOf(prefix)[1]);
       for (const { key, value } of rows) yield [textOf(key), value];
       if (rows.length < limit && rows.reduce((sum, { value }) => sum + value.length, 0) < PAGE_BYTES.value) return;
@@ -229,7 +229,7 @@ export class PostgresReader implements StoreReader {
     const cursor = `troupe_${++this.cursors}`;
     await this.query(`DECLARE ${cursor} NO SCROLL CURSOR FOR ${text}`, ...values);
     try {
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         const count = FETCH_ROWS.value;
         const rows = await this.query<Columns>(`FETCH ${count} FROM ${cursor}`);
         isLast = rows.length < count;

@@ -79,7 +79,7 @@ export class TableReader implements StoreReader {
 
   async types(): Promise<string[]> {
     const types: string[] = [];
-    for (let start: Buffer = Buffer.of(Tag.Entity); ; ) {
+    for (let start: Buffer = Buffer.of(Tag.Entity); ;) {
       const [key] = this.table.keys(start, Buffer.of(Tag.Entity + 1), 1);
       if (key === undefined) return types.filter(isEntityType).sort();
       const { type } = idOf(key);
@@ -135,7 +135,7 @@ export class TableReader implements StoreReader {
   }
 
   private *between(start: Buffer, end: Buffer): Generator<Row, void> {
-    for (let low = start; ; ) {
+    for (let low = start; ;) {
       const limit = SCAN_ROWS.value;
       const keys = this.table.keys(low, end, limit);
       for (const key of keys) yield [key, this.table.get(key) as Buffer];

@@ -42,8 +42,7 @@ export type StoreQuery =
 
 /** The answer to a `StoreQuery`. */
 export type StoreAnswer =
-  | ({ readonly kind: 'value' } & Versioned)
-  | { readonly kind: 'validated'; readonly isValid: boolean };
+  ({ readonly kind: 'value' } & Versioned) | { readonly kind: 'validated'; readonly isValid: boolean };
 
 /** The state of `transactionalStore`. */
 export interface StoreState {

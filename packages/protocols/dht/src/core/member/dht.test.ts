@@ -66,7 +66,7 @@ describe('operations', () => {
     const cluster = filled(new Cluster({ members: 3 }), 30);
     cluster.one('n1', { kind: 'delete', key: 'key-11', w: 3 });
     const found: string[] = [];
-    for (let cursor: number | null = 0; cursor !== null; ) {
+    for (let cursor: number | null = 0; cursor !== null;) {
       const page: ScanReply = cluster.ask('n1', { kind: 'scan', cursor, limit: 2, prefix: 'key-1' });
       found.push(...page.items.map(({ key }) => key));
       cursor = page.cursor;

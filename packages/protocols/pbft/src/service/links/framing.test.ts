@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { encodeFrames, FrameParser, HEADER_BYTES, type LinkFrame } from './framing.ts';
 
@@ -33,17 +33,17 @@ function parse(bytes: Buffer, chunking: [size: number, taken: number][]) {
   }
 }
 
-it('returns the frames that were written, however the stream is split', () => {
-  fc.assert(
+it('returns the frames that were written, however the stream is split', async () => {
+  await fc.assert(
     fc.property(frames, chunkings, (written, chunking) => {
       expect(parse(encodeFrames(written), chunking)).toEqual({ parsed: written });
     }),
   );
 });
 
-it('returns only a prefix of a damaged stream, within the limits and independently of the split', () => {
+it('returns only a prefix of a damaged stream, within the limits and independently of the split', async () => {
   const damages = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(frames, damages, fc.nat(20), chunkings, (written, damage, cut, chunking) => {
       const whole = encodeFrames(written);
       for (const [at, value] of damage) whole[at % whole.length] = value;
@@ -58,8 +58,8 @@ it('returns only a prefix of a damaged stream, within the limits and independent
   );
 });
 
-it('rejects a frame that is too long from its header alone', () => {
-  fc.assert(
+it('rejects a frame that is too long from its header alone', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 41, max: 2 ** 32 - 1 }), chunkings, (length, chunking) => {
       const header = Buffer.alloc(HEADER_BYTES, 1);
       header.writeUInt32BE(length);

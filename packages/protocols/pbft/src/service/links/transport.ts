@@ -30,10 +30,10 @@ const SIMULATED: Transport = {
   isHeldBy: () => true,
 };
 
-/** Returns the transport of the party with these private and public keys. */
-export function transportOf(own: NamedKeys, listed: NamedKeys): Transport {
+/** Returns the transport of the party with these private keys. */
+export function transportOf(own: NamedKeys): Transport {
   if (currentProcess() !== undefined) return SIMULATED;
-  const key = privateKey(own, listed, 'signing');
+  const key = privateKey(own, 'signing');
   const secureContext = tls.createSecureContext({
     key: key.export({ format: 'pem', type: 'pkcs8' }),
     cert: certificateOf(key),

@@ -1,5 +1,5 @@
 import type { Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, LogIndex, Term } from './entry.ts';
 import {
@@ -33,13 +33,13 @@ const logTerms = fc.array(fc.nat(2), { maxLength: 12 }).map((steps) => {
 });
 
 describe('the log', () => {
-  it('behaves like an array of all entries, regardless of compaction', () => {
+  it('behaves like an array of all entries, regardless of compaction', async () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), terms: fc.array(fc.nat(2), { maxLength: 4 }) }),
       fc.record({ do: fc.constant('truncate' as const), at: fc.nat(15) }),
       fc.record({ do: fc.constant('compact' as const), at: fc.nat(15) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 20 }), (acts) => {
         const log = createLog(EMPTY_BASE, []);
         let all: number[] = [];
@@ -77,8 +77,8 @@ describe('the log', () => {
     );
   });
 
-  it('returns as many entries as both limits allow, and at least one', () => {
-    fc.assert(
+  it('returns as many entries as both limits allow, and at least one', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 10 }),
         fc.nat(9),
@@ -103,9 +103,9 @@ describe('the log', () => {
     );
   });
 
-  it('retains the last entries within the count and byte limits', () => {
+  it('retains the last entries within the count and byte limits', async () => {
     const size = fc.nat({ max: 100 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(size, { maxLength: 12 }), fc.nat(12), fc.nat(12), fc.nat(5), fc.nat(800), (...drawn) => {
         const [sizes, compacted, up, entriesMax, bytesMax] = drawn;
         const log = createLog(
@@ -122,8 +122,8 @@ describe('the log', () => {
     );
   });
 
-  it('finds the last index up to a term, as a linear search would', () => {
-    fc.assert(
+  it('finds the last index up to a term, as a linear search would', async () => {
+    await fc.assert(
       fc.property(logTerms, fc.nat(12), fc.nat(15), fc.nat(20), (terms, compacted, index, term) => {
         const log = createLog(
           EMPTY_BASE,
@@ -138,8 +138,8 @@ describe('the log', () => {
     );
   });
 
-  it('finds where two logs diverge in one round per term', () => {
-    fc.assert(
+  it('finds where two logs diverge in one round per term', async () => {
+    await fc.assert(
       fc.property(logTerms, logTerms, logTerms, (common, left, right) => {
         // Two logs with a common prefix. Their tails share no term, as the log matching property requires.
         const above = common[common.length - 1] ?? 0;

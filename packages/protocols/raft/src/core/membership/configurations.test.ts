@@ -1,5 +1,5 @@
 import { nodeId, type Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, LogIndex, Term } from '../log/entry.ts';
 import {
@@ -25,13 +25,13 @@ const entries = (kinds: readonly boolean[], first: number): Entry[] =>
   );
 
 describe('configurations', () => {
-  it('match those found by scanning the whole log', () => {
+  it('match those found by scanning the whole log', async () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), kinds: fc.array(fc.boolean(), { maxLength: 4 }) }),
       fc.record({ do: fc.constant('truncate' as const), at: fc.nat(15) }),
       fc.record({ do: fc.constant('commit' as const), at: fc.nat(15) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 20 }), (acts) => {
         const base = { index: at(0), configuration: named('bootstrap') };
         const configurations = createConfigurations(base, [], at(1));

@@ -1,7 +1,7 @@
 /** Tests a member against peers that send arbitrary well-formed messages, true or false, in any order. */
 import { CoreDriver, type DriverHost, type NodeId, nodeId, type Ticks } from '@troupe/protocol';
 import { repetitions } from '@troupe/test/repetitions';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { A, B, C, Group } from '../by-hand.fixture.ts';
 import type { Entry, LogIndex, Term } from '../log/entry.ts';
@@ -212,9 +212,9 @@ describe('a member that receives arbitrary messages', () => {
     expect(group.elect(B).term).toBe(2);
   });
 
-  it('does not crash', { timeout: 30_000 }, () => {
+  it('does not crash', { timeout: 30_000 }, async () => {
     const begun: Happening[] = [{ kind: 'sync' }];
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(happening, { minLength: 10, maxLength: 60, size: 'max' }),
         fc.boolean(),

@@ -1,5 +1,5 @@
 import { EffectRecorder, nodeId, type Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, LogIndex, Term } from '../log/entry.ts';
 import { configurationOf } from '../membership/membership.ts';
@@ -97,7 +97,7 @@ describe('messages from peers', () => {
     for (const message of wrong) expect(isRaftMessage(message as RaftMessage)).toBe(false);
   });
 
-  it('never crash a member', () => {
+  it('never crash a member', async () => {
     const mangled = fc
       .tuple(
         fc.constantFrom(...messages),
@@ -118,7 +118,7 @@ describe('messages from peers', () => {
         ),
       )
       .map(([message, changes]) => ({ ...message, ...changes }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.constantFrom(n2, n3), fc.oneof(mangled, junk)), { maxLength: 8 }),
         (arrivals) => {

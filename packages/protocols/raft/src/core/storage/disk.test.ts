@@ -1,5 +1,5 @@
 import { ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex } from '../log/entry.ts';
 import { appendBegun, createDisk, logTruncated, writeBegun, writeEnded, writeFailed } from './disk.ts';
@@ -56,12 +56,12 @@ class TrackedLog {
 }
 
 describe('durability tracking', () => {
-  it('never reports an entry as durable that a crash could lose', () => {
+  it('never reports an entry as durable that a crash could lose', async () => {
     const act = fc.oneof(
       fc.record({ do: fc.constant('append' as const), at: fc.nat(8), count: fc.integer({ min: 1, max: 3 }) }),
       fc.record({ do: fc.constant('end' as const), fails: fc.boolean(), survives: fc.boolean() }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 40 }), (acts) => {
         const log = new TrackedLog();
         for (const one of acts) {

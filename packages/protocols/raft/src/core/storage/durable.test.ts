@@ -1,5 +1,5 @@
 import { clonePlain, isTroupeError, nodeId, type Ticks } from '@troupe/protocol';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry, LogIndex, LogSnapshot, Term } from '../log/entry.ts';
 import { lastIndexOf, lastTermOf } from '../log/log.ts';
@@ -62,25 +62,29 @@ describe('the durable state', () => {
     expect(terms(foldAll(whole))).toEqual([1, 1, 2, 2, 2]);
   });
 
-  it('is a log that once existed, whichever writes survive', () => {
+  it('is a log that once existed, whichever writes survive', async () => {
     const step = fc.record({ keep: fc.nat(6), count: fc.integer({ min: 1, max: 3 }), rises: fc.boolean() });
-    fc.assert(
-      fc.property(fc.array(step, { maxLength: 12 }), fc.infiniteStream(fc.boolean()), (steps, survives) => {
-        const records: RaftRecord[] = [identity];
-        const seen = new Set(['[]']);
-        let log: number[] = [];
-        let term = 1;
-        for (const { keep, count, rises } of steps) {
-          // Each term has one leader, which only appends.
-          const kept = rises ? Math.min(keep, log.length) : log.length;
-          if (rises) term++;
-          records.push(append(kept + 1, log[kept - 1] ?? 0, Array(count).fill(term)));
-          log = log.slice(0, kept);
-          for (let i = 0; i < count; i++) seen.add(JSON.stringify((log = [...log, term])));
-        }
-        const survivors = records.filter((_record, place) => place === 0 || survives.next().value);
-        expect(seen.has(JSON.stringify(terms(foldAll(survivors))))).toBe(true);
-      }),
+    await fc.assert(
+      fc.property(
+        fc.array(step, { maxLength: 12 }),
+        fc.iterator(fc.boolean(), { minLength: Infinity }),
+        (steps, survives) => {
+          const records: RaftRecord[] = [identity];
+          const seen = new Set(['[]']);
+          let log: number[] = [];
+          let term = 1;
+          for (const { keep, count, rises } of steps) {
+            // Each term has one leader, which only appends.
+            const kept = rises ? Math.min(keep, log.length) : log.length;
+            if (rises) term++;
+            records.push(append(kept + 1, log[kept - 1] ?? 0, Array(count).fill(term)));
+            log = log.slice(0, kept);
+            for (let i = 0; i < count; i++) seen.add(JSON.stringify((log = [...log, term])));
+          }
+          const survivors = records.filter((_record, place) => place === 0 || survives.next().value);
+          expect(seen.has(JSON.stringify(terms(foldAll(survivors))))).toBe(true);
+        },
+      ),
     );
   });
 

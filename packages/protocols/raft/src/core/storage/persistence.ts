@@ -94,7 +94,7 @@ export function onRetry(step: Step): void {
   const { snapshot, log } = durable;
   if (snapshot !== null && snapshot.lastIncludedIndex > disk.snapshotIndex) writeSnapshot(step, snapshot);
   const last = lastIndexOf(log);
-  for (let first = Math.max(disk.durableIndex, log.base.index) + 1; first <= last; ) {
+  for (let first = Math.max(disk.durableIndex, log.base.index) + 1; first <= last;) {
     const entries = sliceFrom(log, first as LogIndex, settings.appendEntriesMax, settings.appendBytesMax);
     writeEntries(step, first as LogIndex, entries);
     first += entries.length;

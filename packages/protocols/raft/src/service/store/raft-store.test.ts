@@ -1,6 +1,6 @@
 import { clonePlain, nodeId, type Ticks, ticks } from '@troupe/protocol';
 import { MemoryDisk, VOLUME_BOUNDS } from '@troupe/storage';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import {
   configurationOf,
@@ -94,8 +94,8 @@ function recordOf(each: typeof act extends fc.Arbitrary<infer A> ? A : never, du
 const empty = raft.fold?.(undefined, identity) as RaftDurable;
 
 describe('the store of a member', () => {
-  it('holds the fold of its records, however often it is reopened', () => {
-    fc.assert(
+  it('holds the fold of its records, however often it is reopened', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(act, fc.boolean()), { maxLength: 30 }), (acts) => {
         const { store, reopened } = emptyStore();
         let records = new RaftStore(store);
@@ -121,7 +121,7 @@ describe('the store of a member', () => {
       { weight: 1, arbitrary: fc.nat() },
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.tuple(act, then), { maxLength: 30 }), fc.nat(), async (acts, atLast) => {
+      fc.property(fc.array(fc.tuple(act, then), { maxLength: 30 }), fc.nat(), async (acts, atLast) => {
         const { disk, store: first, reopened } = emptyStore();
         let store = first;
         let records = new RaftStore(store);

@@ -1,16 +1,16 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { LogIndex, Term } from '../../index.ts';
 import { TermRuns } from './term-runs.ts';
 
 describe('runs of terms', () => {
-  it('behave like a list of all terms', () => {
+  it('behave like a list of all terms', async () => {
     const act = fc.record({
       isCompaction: fc.boolean(),
       at: fc.nat({ max: 20 }),
       terms: fc.array(fc.nat({ max: 2 }), { maxLength: 8 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(act, { maxLength: 30 }), (acts) => {
         const runs = new TermRuns(0 as LogIndex, 0 as Term);
         let base = 0;

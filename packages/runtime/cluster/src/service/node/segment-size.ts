@@ -13,5 +13,5 @@ export function createSegmentSize(): Int32Array {
 /** Lowers the size to fit a server. It never grows again, because another thread may still use that server. */
 export function fitSegmentSize(size: Int32Array, { maxPayload }: BrokerInfo): void {
   const fitting = Math.max(1, maxPayload - HEADER_BYTES_MAX);
-  for (let known = Atomics.load(size, 0); known > fitting; ) known = Atomics.compareExchange(size, 0, known, fitting);
+  for (let known = Atomics.load(size, 0); known > fitting;) known = Atomics.compareExchange(size, 0, known, fitting);
 }
