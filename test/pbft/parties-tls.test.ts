@@ -74,7 +74,7 @@ describe('parties over TLS', { timeout: 120_000 }, () => {
   });
 
   it('send the host name, by which an ingress routes them', async () => {
-    const { key, entry } = pbft.generateParty({ name: 'a' });
+    const { key } = pbft.generateParty({ name: 'a' });
     await using ingress = createServer().listen(0, 'localhost');
     await once(ingress, 'listening');
     const { port } = ingress.address() as AddressInfo;
