@@ -72,13 +72,6 @@ const Producer = defineActor(import.meta, 'Producer', {
   init: () => ({}),
   on: {
     one: (_state, _none: undefined, ctx) => ctx.entity(Feed, 'x').tell.heavy(),
-    // Backpressure pauses an actor only between handlers.
-    async read(_state, count: number, ctx) {
-      for (let n = 0; n < count; n++, await ctx.sleep(1)) ctx.entity(Feed, 'x').tell.heavyRead(n);
-    },
-    async greet(_state, count: number, ctx) {
-      for (let n = 0; n < count; n++, await ctx.sleep(1)) ctx.entity(Greeter, `${n}`).tell.touch();
-    },
     async loop(_state, count: number, ctx) {
       const feed = ctx.entity(Feed, 'x');
       for (let n = 0; n < count; n++, await ctx.sleep(10)) await feed.room().then(() => feed.tell.heavy());
@@ -118,8 +111,8 @@ interface Habits {
   readonly asks?: 'entity' | 'actor' | 'through an actor' | 'through an entity' | undefined;
   /** Whether it tells the handler of 'x' that it takes items from, with the key 'y'. */
   readonly echoes?: boolean;
-  /** Whether it awaits `room()` on the publisher of each item, or on the entity that forwards to it. */
-  readonly awaitsRoom?: boolean | 'front';
+  /** Whether it awaits `room()` on the publisher of each item. */
+  readonly awaitsRoom?: boolean;
   /** Whether it asks entity 'y' to publish an item for each item of 'x'. */
   readonly confirms?: boolean;
 }
@@ -131,7 +124,7 @@ const Reader = defineActor(import.meta, 'Reader', {
     async take({ taken, delay = 0, asks, awaitsRoom, confirms, echoes }, [key, number]: Item, ctx) {
       (taken[key] ??= []).push(number);
       if (delay > 0) await ctx.sleep(delay);
-      if (awaitsRoom) await (awaitsRoom === 'front' ? ctx.entity(Front, 'f') : ctx.entity(Feed, key)).room();
+      if (awaitsRoom) await ctx.entity(Feed, key).room();
       if (echoes && key === 'x') ctx.entity(Feed, 'y').tell.heavy();
       if (confirms && key === 'x') await ctx.entity(Feed, 'y').ask.tiny();
       if (asks === 'entity') await ctx.entity(Feed, key).ask.touch(undefined, LONG);
@@ -139,8 +132,8 @@ const Reader = defineActor(import.meta, 'Reader', {
       if (asks === 'through an actor') await ((await ctx.find('relay'))[0] as RefOf<typeof Relay>).ask.relay(key, LONG);
       if (asks === 'actor') await (await ctx.whereis<RefOf<typeof ActorFeed>>(key))?.ask.touch(undefined, LONG);
     },
-    flood(_state, [items, touches]: [number, number], ctx) {
-      for (let n = 0; n < items; n++) ctx.entity(Feed, 'x').tell.heavy();
+    flood(_state, touches: number, ctx) {
+      for (let n = 0; n < 150; n++) ctx.entity(Feed, 'x').tell.heavy();
       for (let n = 0; n < touches; n++) ctx.entity(Feed, 'x').tell.touch();
     },
     stall: (_state, delay: number, ctx) => ctx.sleep(delay),
@@ -402,37 +395,11 @@ describe.each([
 
   it('can await room() on the entity, when its own node has more tells pending than room() allows', async () => {
     const taken = await run([{ place, awaitsRoom: true }], async ({ system, sleep, readers: [reader] }) => {
-      reader.tell.flood([150, 17_000]);
+      reader.tell.flood(17_000);
       await sleep(30_000);
       return [await system.entity(Feed, 'x').ask.touch(), await reader.ask.taken()];
     });
     expect(taken).toEqual([17_001, { x: upTo(150) }]);
-  });
-
-  it.each<[string, (system: System) => void]>([
-    ['directly', (system) => system.entity(Feed, 'x').tell.heavy()],
-    ['through a tell', (system) => system.entity(Front, 'f').tell.tells()],
-    ['through an ask', (system) => system.entity(Front, 'f').tell.asks()],
-    ['through a saved tell', (system) => system.entity(SavedFront, 'f').tell.tells()],
-  ])('that is stuck gets a burst beyond the last limit, sent %s', async (_, send) => {
-    await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
-      reader.tell.stall(30_000);
-      for (let n = 0; n < 700; n++) send(system);
-      await sleep(90_000);
-      expect(await takenBy(reader)).toEqual({ x: upTo(700) });
-    });
-  });
-
-  it.each([false, true])('can await room() while tells are paused, with a forwarder: %s', async (forwards) => {
-    await run([{ place, awaitsRoom: forwards ? 'front' : true }], async ({ system, sleep, readers: [reader] }) => {
-      if (forwards) {
-        system.entity(Feed, 'x').tell.nap(5_000);
-        for (let n = 0; n < 600; n++) system.entity(Feed, 'x').tell.heavy();
-        for (let n = 0; n < 5_000; n++) system.entity(Front, 'f').tell.tiny();
-      } else reader.tell.flood([600, 17_000]);
-      await sleep(90_000);
-      expect(await reader.ask.taken()).toEqual({ x: upTo(forwards ? 5_600 : 600) });
-    });
   });
 
   it('that is slow gets every item of a drain', async () => {
@@ -464,7 +431,7 @@ it('an entity whose save is slow does not pile up what it publishes', async () =
 
 describe('a subscriber that is behind', () => {
   async function stalled(delay: number, habits: Habits = {}) {
-    const kit = await start([Feed, SavedFront, Greeter]);
+    const kit = await start([Feed, SavedFront]);
     const reader = await kit.system.spawn(Reader, habits, { mailbox: { capacity: 1 }, shutdown: 'kill' });
     await reader.ask.taken();
     reader.tell.stall(delay);
@@ -494,29 +461,12 @@ describe('a subscriber that is behind', () => {
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(400) });
   });
 
-  it('pauses the tells that exceed the last limit, and rejects the asks behind them', async () => {
-    const { system, reader, feed, after } = await stalled(60_000);
-    let published = 0;
-    system.subscribe(ITEMS, () => published++);
-    for (let n = 0; n < 700; n++) feed.tell.heavy();
-    const error = { code: 'TROUPE_MAILBOX_FULL', message: expect.stringContaining('subscriber') };
-    expect(await after(10_000, feed.ask.touch())).toMatchObject(error);
-    expect(published).toBeLessThan(600);
-    await system.advance(60_000);
-    expect([await feed.ask.touch(), await after(1, takenBy(reader))]).toEqual([1, { x: upTo(700) }]);
-  });
-
-  it.each(['read', 'greet'] as const)('at the last limit delays a read-only handler or a hook: %s', async (kind) => {
-    const { system, reader, after } = await stalled(60_000);
-    let published = 0;
-    system.subscribe(ITEMS, () => published++);
-    const ticker = await system.spawn(Producer);
-    ticker.tell[kind](700);
-    await system.advance(30_000);
-    expect(published).toBeLessThan(600);
-    await system.advance(60_000);
-    const { x } = (await after(1, takenBy(reader))) as { x: number[] };
-    expect(kind === 'read' ? x : x.toSorted((a, b) => a - b)).toEqual(upTo(700));
+  it('fails the tells that exceed the last limit, and reports each', async () => {
+    const { system, feed, after } = await stalled(FOREVER);
+    for (let n = 0; n < 1_000; n++) feed.tell.heavy();
+    const sent = Number(await after(1_000, feed.ask.sent()));
+    expect(sent).toBeLessThan(1_000);
+    expect(system.logs.filter(({ text }) => text === 'a tell to an entity failed')).toHaveLength(1_000 - sent);
   });
 
   it.each(['close', 'drain'] as const)('does not make a %s lose the tells that were accepted', async (stop) => {

@@ -1,8 +1,6 @@
 /**
  * The calls and jobs of one entity that have not started. A read starts as soon as the entity is active. Other work also
  * waits for the running handler, for the save of a counted attempt, and while the store or the outbox is congested.
- *
- * Reminders and the saved tells of entities overtake paused calls, because an outbox may be waiting for this inbox.
  */
 
 import { assert } from '@troupe/protocol';
@@ -14,7 +12,6 @@ import { type Command, Outcome } from '../routing/protocol.ts';
 import type { Activation } from './activation.ts';
 import type { CallContext } from './call-context.ts';
 import { earlierAnswer } from './deduplication.ts';
-import { mustPause, PausedCalls } from './paused-calls.ts';
 import { WakeUps } from './wake-ups.ts';
 import { runOnCopy } from './working-state.ts';
 
@@ -27,8 +24,6 @@ export class CallQueue {
   private queue: Fifo<Work> | undefined = undefined;
   /** The calls that join the queue when the inbox's postponed messages have done so. */
   private following: Work[] | undefined = undefined;
-  private paused: PausedCalls | undefined = undefined;
-  private resumer: (() => void) | undefined = undefined;
   private awaitsSlice = false;
   private wakeUps: WakeUps | undefined = undefined;
   /** A counted attempt, until its handler has finished. */
@@ -44,16 +39,7 @@ export class CallQueue {
   }
 
   get hasQueued(): boolean {
-    return this.queue !== undefined || this.following !== undefined || this.isPaused;
-  }
-
-  get isPaused(): boolean {
-    return this.paused !== undefined;
-  }
-
-  /** Always the same function, so that a bottleneck keeps it once. */
-  get resume(): () => void {
-    return (this.resumer ??= () => this.activation.resume());
+    return this.queue !== undefined || this.following !== undefined;
   }
 
   add(work: Work): void {
@@ -69,11 +55,6 @@ export class CallQueue {
 
   enqueue(work: Work): void {
     if (!this.activation.isClosed) (this.queue ??= new Fifo()).push(work);
-  }
-
-  /** Makes work wait behind the paused calls. */
-  pause(work: Work): void {
-    (this.paused ??= new PausedCalls(this.activation)).add(work);
   }
 
   /** Starts the calls that can run now. */
@@ -99,13 +80,10 @@ export class CallQueue {
       for (const work of this.following) this.enqueue(work);
       this.following = undefined;
     }
-    while ((this.queue !== undefined || this.isPaused) && this.canWrite && !this.yieldsThread()) {
-      const resumed = this.attempt === undefined ? this.paused?.next() : undefined;
-      if (this.paused?.isEmpty) this.paused = undefined;
-      const work = resumed ?? this.queue?.shift();
-      if (work === undefined) return void (this.queue = undefined);
-      if (work === resumed) this.execute(work);
-      else this.start(work);
+    while (this.queue !== undefined && this.canWrite && !this.yieldsThread()) {
+      const work = this.queue.shift();
+      if (work === undefined) this.queue = undefined;
+      else this.execute(work);
     }
   }
 
@@ -133,12 +111,11 @@ export class CallQueue {
   /** Refunds the counted attempt, and returns the calls that have not started, in order. */
   close(): Work[] {
     const { attempt, queue, following = [], activation } = this;
-    const paused = this.paused?.close() ?? [];
-    this.queue = this.attempt = this.following = this.paused = undefined;
+    this.queue = this.attempt = this.following = undefined;
     attempt?.refund(activation.contents, false);
     if (attempt !== undefined) activation.saveLater();
     const counted = attempt?.phase === 'saving' ? [attempt.work] : [];
-    return [...counted, ...paused, ...(queue?.toArray() ?? []), ...following, ...this.incoming.splice(0)];
+    return [...counted, ...(queue?.toArray() ?? []), ...following, ...this.incoming.splice(0)];
   }
 
   /** Lets the deadlock detection see the asks that wait for the `activated` hook, and answers its probes. */
@@ -185,12 +162,11 @@ export class CallQueue {
     const handler = activation.type.handlers.get(kind);
     if (handler?.mode === 'stream')
       activation.read(work, kind, () => activation.surroundings.streams.open(activation, kind, handler, work));
-    else if (handler?.mode === 'read') {
-      if (work.mustCommit && (this.isPaused || mustPause(activation, work))) this.pause(work);
-      else activation.read(work, kind, (ctx) => runOnCopy(kind, handler, ctx.own(payload), ctx));
-    } else if (activation.contents.inbox?.isPostponed && activation.type.hooks.followsMessages?.(kind))
+    else if (handler?.mode === 'read')
+      activation.read(work, kind, (ctx) => runOnCopy(kind, handler, ctx.own(payload), ctx));
+    else if (activation.contents.inbox?.isPostponed && activation.type.hooks.followsMessages?.(kind))
       (this.following ??= []).push(work);
-    else if (this.queue === undefined && this.canWrite && !this.isPaused) this.start(work);
+    else if (this.queue === undefined && this.canWrite) this.execute(work);
     else {
       this.enqueue(work);
       if (work.origin?.chain !== undefined) activation.surroundings.deadlocks.watch(activation, work);
@@ -207,14 +183,6 @@ export class CallQueue {
     const inbox = (activation.contents.inbox ??= new Inbox(activation));
     if (command.op === 'deliver' || command.op === 'send') inbox.receive(work, command);
     else inbox.manage(work, command);
-  }
-
-  private start(work: Work): void {
-    const { activation } = this;
-    // The caller's own tells to a durable entity are saved, so none of them is paused.
-    const overtakes = work.run !== undefined || (work.origin?.isOfMessage === true && activation.type.durable);
-    if (overtakes || !(this.isPaused || mustPause(activation, work))) this.execute(work);
-    else this.pause(work);
   }
 
   private execute(work: Work): void {

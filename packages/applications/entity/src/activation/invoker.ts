@@ -61,7 +61,6 @@ export class Invoker {
     gate.handler = gate.activation.type.handlers.get(kind);
     gate.kind = gate.handler === undefined ? '' : kind;
     gate.cannotRetry = invocation.work.cannotRetry || gate.handler === undefined;
-    gate.mustCommit = invocation.work.mustCommit;
     const handling = this.kernel.current.interceptor?.begin(this.messageOf(invocation));
     let result: unknown;
     this.slice.beginCall(gate.activation.type.timeout);
@@ -104,7 +103,6 @@ export class Invoker {
   /** Commits a handler that has returned. Tells that are too large for the record are stored first. */
   private succeed(invocation: Invocation, value: unknown, end: Running['end']): void {
     const { gate } = invocation;
-    if (gate.mustCommit && gate.isHolding) gate.activation.contents.makeRoomForTells(gate);
     const preparing = gate.isHolding ? invocation.prepare?.() : undefined;
     if (!(gate.needsAttachment || preparing) || !gate.isHolding) return this.settle(invocation, false, value, end);
     gate.isHolding = false;

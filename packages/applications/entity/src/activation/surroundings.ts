@@ -4,7 +4,6 @@ import type { StoredParts } from '../data/attachments.ts';
 import type { StoredItems } from '../data/collection.ts';
 import type { RefResolver } from '../data/values.ts';
 import type { EntityType } from '../definition/define-entity.ts';
-import type { TopicPressure } from '../delivery/topic-pressure.ts';
 import type { ServiceKind } from '../namespaces.ts';
 import type { Activation } from './activation.ts';
 import type { CodeWaits } from './code-waits.ts';
@@ -34,7 +33,6 @@ export interface Surroundings {
   readonly invoker: Invoker;
   readonly streams: EntityStreams;
   readonly deadlocks: Deadlocks;
-  readonly pressure: TopicPressure;
   readonly codeWaits: CodeWaits;
   readonly lasting: LastingWork;
   readonly monitor: { onReminder(definition: string, milliseconds: number): void };

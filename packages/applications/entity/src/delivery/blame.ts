@@ -6,8 +6,8 @@ import { isHostWait } from '@troupe/service-kit/internal';
 const CAUSES_MAX = 8;
 
 /**
- * Whether code that has not been abandoned failed because a store did, because a host was absent, because an entity was
- * paused or its subscriber behind, or because it ran in the async context of other, abandoned code. It follows `cause`.
+ * Whether code that has not been abandoned failed because a store did, because a host was absent, because an entity's
+ * subscriber was behind, or because it ran in the async context of other code that was abandoned. It follows `cause`.
  */
 export function isTroupeFailure(thrown: unknown): boolean {
   let error = thrown;
@@ -15,8 +15,7 @@ export function isTroupeFailure(thrown: unknown): boolean {
     if (!isTroupeError(error)) continue;
     if (isHostWait(error)) return true;
     if (error.code === 'TROUPE_REVOKED') return error.data['handler'] !== undefined;
-    if (error.code === 'TROUPE_MAILBOX_FULL')
-      return 'isPaused' in error.data || ('topic' in error.data && 'key' in error.data);
+    if (error.code === 'TROUPE_MAILBOX_FULL') return 'topic' in error.data && 'key' in error.data;
     // Another error of Troupe, such as a step's rejection, is a decision that its cause does not change.
     return error.code === 'TROUPE_ENTITY_STORE_UNAVAILABLE' || error.code === 'TROUPE_SERVICE_MEMORY_FULL';
   }

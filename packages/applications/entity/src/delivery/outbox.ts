@@ -23,19 +23,14 @@ import { type Request, routerFor } from '../routing/router.ts';
 import { Progress } from '../waiting.ts';
 import { AttachedTells, STAGED_BYTES_MAX } from './attached-tells.ts';
 import { HeldReplies } from './held-replies.ts';
-import { ATTACHED_MAX, HANDLER_MESSAGE_BYTES_MAX, Outgoing } from './outgoing.ts';
+import { ATTACHED_MAX, Outgoing } from './outgoing.ts';
 import type { Sender } from './parties.ts';
 import { originAfter, type Predecessor } from './request-order.ts';
 import { isStaged, StagedTells } from './staged-tells.ts';
 import { Fifo } from './work.ts';
 
-/** The most bytes of messages in the record, with and without the reserve for a plain tell, and in attachments. */
-const OUTBOX_BYTES_MAX = {
-  record: 2 ** 21,
-  reserve: 2 ** 21 + HANDLER_MESSAGE_BYTES_MAX,
-  attached: 2 * ATTACHED_MAX.bytes,
-} as const;
-type Limit = keyof typeof OUTBOX_BYTES_MAX;
+/** The most bytes of messages in the record, and in attachments. */
+const OUTBOX_BYTES_MAX = { record: 2 ** 21, attached: 2 * ATTACHED_MAX.bytes } as const;
 /** Beyond this many unanswered deliveries, further ones wait, so that other callers can still use the router. */
 const IN_FLIGHT_MAX = { messages: threshold('entity.outbox.inFlight', 32_768, [2, 5]), bytes: 2 ** 24 } as const;
 /** From this size, handlers wait for the outbox to shrink, as long as a message was accepted in the last `stall` ms. */
@@ -71,7 +66,6 @@ export class Outbox {
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
-  private isWatchingStall = false;
 
   constructor(activation: Sender, stored: Extras['outbox']) {
     this.activation = activation;
@@ -109,11 +103,6 @@ export class Outbox {
     );
   }
 
-  /** Whether code that must commit has exceeded a limit. Plain tells then wait, even if no receiver makes progress. */
-  get isOverLimit(): boolean {
-    return !this.hasRoom(0, 'record') || !this.hasRoom(0, 'attached');
-  }
-
   /** Whether a message is waiting for its receipt. */
   get isSending(): boolean {
     return this.inFlight.messages > 0;
@@ -124,17 +113,14 @@ export class Outbox {
     return this.tails.has(id);
   }
 
-  hasRoom(bytes: number, limit: Limit): boolean {
-    return (limit === 'attached' ? (this.attachedTells?.bytes ?? 0) : this.bytes) + bytes <= OUTBOX_BYTES_MAX[limit];
-  }
-
   /** @throws TROUPE_MAILBOX_FULL */
-  mustHaveRoom(bytes: number, limit: Limit): void {
-    if (this.hasRoom(bytes, limit)) return;
+  mustHaveRoom(bytes: number, isAttached: boolean): void {
+    const limit = isAttached ? OUTBOX_BYTES_MAX.attached : OUTBOX_BYTES_MAX.record;
+    if ((isAttached ? this.attached.bytes : this.bytes) + bytes <= limit) return;
     const { type, key } = this.activation;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
-      `The outbox of ${nameOf(type.name, key)} has reached ${OUTBOX_BYTES_MAX[limit]} bytes, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
+      `The outbox of ${nameOf(type.name, key)} has reached ${limit} bytes, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
     );
   }
 
@@ -307,7 +293,7 @@ export class Outbox {
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
       activation.kernel.use(Progress).notify();
       activation.saveLater();
-      this.resumeHandlers();
+      activation.resume();
     } else if (receipt === 'stale') this.renumber(message);
     else {
       message.status = 'waiting';
@@ -315,19 +301,6 @@ export class Outbox {
       if (err !== undefined || !isStaged(activation, activation.id, message.to)) this.replies?.giveUp();
       if (!this.isRetryPending) this.retryLater(message, err);
     }
-  }
-
-  /** Resumes them now, and again when they stop waiting for receivers that make no further progress. */
-  private resumeHandlers(): void {
-    const { activation } = this;
-    const left = this.progressAt + BACKPRESSURE.stall - activation.kernel.timers.now();
-    activation.resume();
-    if (this.isWatchingStall || this.bytes < BACKPRESSURE.bytes.value || left <= 0) return;
-    this.isWatchingStall = true;
-    activation.kernel.timers.after(Math.ceil(left), () => {
-      this.isWatchingStall = false;
-      this.resumeHandlers();
-    });
   }
 
   private renumber(stale: Outgoing): void {

@@ -9,8 +9,7 @@
  * Other nodes learn of it as a pause of a topic that is named after the handler. The deadlock probes of a paused actor
  * therefore reach the subscriber.
  *
- * Two other conditions spread in the same way. A backlog of an entity's own tells only delays `room()`. A buffer at its
- * last limit also keeps the tells that were already sent from starting.
+ * A backlog of an entity's own tells spreads in the same way, but it only delays `room()`.
  */
 
 import { actorError, type Topic } from '@troupe/actors';
@@ -21,10 +20,10 @@ import { nameOf } from '../errors.ts';
 import type { OutputGate } from './output-gate.ts';
 
 /** Multiples of a buffer's limit. Senders are held back early, so that their tells do not make the asks between them fail. */
-const SHARE = { congested: 0.75, retried: 1, paused: 8, reserve: 9 } as const;
+const SHARE = { congested: 0.75, retried: 1, accepted: 8 } as const;
 /** The longest chain of congested handlers. Handlers that call each other would otherwise keep each other congested. */
 const DEPTH_MAX = 8;
-const PAUSE_NAME = /^troupe\/(topic|backlog|limit) (\d) ([^/]+)\/(.*)$/s;
+const PAUSE_NAME = /^troupe\/(entity|backlog) (\d) ([^/]+)\/(.*)$/s;
 
 interface Congestion {
   readonly type: string;
@@ -33,8 +32,8 @@ interface Congestion {
   /** The number of calls between the handler and the one that publishes. */
   readonly depth: number;
   readonly bottleneck: Bottleneck;
-  /** What it began with: a topic's crowded buffer, one at its last limit, or a backlog of tells. */
-  readonly source: 'topic' | 'limit' | 'backlog';
+  /** Whether it began with a backlog of tells, and not with a topic. */
+  readonly isBacklog: boolean;
   /** The type to which the handler has sent that backlog, if it runs on this node. */
   readonly receiver?: string | undefined;
   /** Whether the handler runs on this node. */
@@ -53,16 +52,14 @@ export class TopicPressure {
   private readonly kernel: BareKernel;
   private readonly flow: TopicFlow;
   private readonly congestions = new Set<Congestion>();
-  /** The calls of `room()` in actors, which must learn of new congestions. */
-  private readonly watchers = new Set<(congestion: Congestion) => void>();
 
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
     this.flow = kernel.use(TopicFlow);
     this.flow.watchPauses((name, bottleneck) => {
-      const [, prefix, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
-      const source = prefix as Congestion['source'];
-      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, source, isLocal: false });
+      const [, cause, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
+      const isBacklog = cause === 'backlog';
+      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isBacklog, isLocal: false });
     });
   }
 
@@ -72,10 +69,8 @@ export class TopicPressure {
     const topics = kernel.use(Topics);
     const [crowded] = topics.overflows(topic, SHARE.congested);
     if (crowded !== undefined) {
-      this.congest(gate, { bottleneck: crowded.bottleneck, source: 'topic', depth: 0 });
-      const [limit] = topics.overflows(topic, SHARE.paused);
-      if (limit !== undefined) this.congest(gate, { bottleneck: limit.bottleneck, source: 'limit', depth: 0 });
-      const [full] = topics.overflows(topic, shareOf(gate));
+      this.congest(gate, { bottleneck: crowded.bottleneck, isBacklog: false, depth: 0 });
+      const [full] = topics.overflows(topic, gate.isHolding && gate.cannotRetry ? SHARE.accepted : SHARE.retried);
       if (full !== undefined) throw cannotPublish(gate, topic.name, full.reason);
     }
     // An entity can be on any node, so the first copy removes the marks of `share`.
@@ -88,32 +83,26 @@ export class TopicPressure {
   onNestedCall(gate: OutputGate, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
     for (const each of this.congestions) {
-      const { bottleneck, source, depth } = each;
+      const { bottleneck, isBacklog, depth } = each;
       if (concerns(each, type, kind) && depth < DEPTH_MAX)
-        this.congest(gate, { bottleneck, source, depth: depth + 1, receiver: source === 'backlog' ? type : undefined });
+        this.congest(gate, { bottleneck, isBacklog, depth: depth + 1, receiver: isBacklog ? type : undefined });
     }
   }
 
   /** Delays `room()` on the entities of a type, until the bottleneck has cleared. */
   onBacklog(type: string, receiver: string, bottleneck: Bottleneck): void {
-    this.add({ type, kind: '', depth: 0, bottleneck, source: 'backlog', receiver, isLocal: true });
+    this.add({ type, kind: '', depth: 0, bottleneck, isBacklog: true, receiver, isLocal: true });
   }
 
-  /** Returns what a plain tell to a handler on this node must wait for before it starts. */
-  limitOf(type: string, kind: string): Bottleneck | undefined {
-    return this.find((each) => each.source === 'limit' && each.isLocal && concerns(each, type, kind))?.bottleneck;
-  }
-
-  /** Reports the congestions of a handler, or of all handlers of a type, to a node that has called it. */
-  notify(node: number, type: string, kind: string | undefined): void {
+  /** Called when this node answers a call from another node. */
+  onAnswer(node: number, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
-    for (const each of this.congestions)
-      if (each.isLocal && concerns(each, type, kind ?? each.kind)) this.pause(node, each);
+    for (const each of this.congestions) if (each.isLocal && concerns(each, type, kind)) this.pause(node, each);
   }
 
   /** Pauses the actor that tells a congested handler. @throws TROUPE_MAILBOX_FULL outside an actor */
   admitTell(type: string, key: string, kind: string): void {
-    const found = this.find((each) => each.source !== 'backlog' && concerns(each, type, kind));
+    const found = this.find((each) => !each.isBacklog && concerns(each, type, kind));
     if (found === undefined) return;
     const sender = this.kernel.current.cell();
     if (sender !== undefined) return this.kernel.admission.blockOnRemote(sender, found.bottleneck);
@@ -133,20 +122,10 @@ export class TopicPressure {
         for (let found = this.find(isOfType); found !== undefined; found = this.find(isOfType))
           await admission.room(found.bottleneck);
       });
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const waitFor = async ({ source, bottleneck, exempt }: Congestion): Promise<void> => {
-      if (!exempt.has(ctx.cell)) await probes.untilRoom(ctx, bottleneck);
-      exempt.add(ctx.cell);
-      // The subscriber waits for this actor, so the paused tells would stay pending.
-      if (source === 'limit' && !bottleneck.isClear) resolve();
-    };
-    const watch = (each: Congestion): void => {
-      if (each.source === 'limit' && isOfType(each)) waitFor(each).catch(reject);
-    };
-    const waits = [...this.congestions].filter(isOfType).map(waitFor);
-    this.watchers.add(watch);
-    Promise.all([current.yieldingFirst(pending), ...waits]).then(() => resolve(), reject);
-    return promise.finally(() => this.watchers.delete(watch));
+    const waits = [...this.congestions]
+      .filter((each) => isOfType(each) && !each.exempt.has(ctx.cell))
+      .map(({ bottleneck, exempt }) => probes.untilRoom(ctx, bottleneck).then(() => exempt.add(ctx.cell)));
+    return Promise.all([current.yieldingFirst(pending), ...waits]).then(() => {});
   }
 
   private find(matches: (each: Congestion) => boolean): Congestion | undefined {
@@ -156,7 +135,7 @@ export class TopicPressure {
   private congest({ activation, kind, isHolding }: OutputGate, cause: Omit<Cause, 'type' | 'kind' | 'isLocal'>): void {
     const type = activation.type.name;
     const isKnown = (each: Congestion): boolean =>
-      each.isLocal && each.source === cause.source && concerns(each, type, kind);
+      each.isLocal && each.isBacklog === cause.isBacklog && concerns(each, type, kind);
     if (isHolding && this.find(isKnown) === undefined) this.add({ ...cause, type, kind, isLocal: true });
   }
 
@@ -170,29 +149,19 @@ export class TopicPressure {
     bottleneck.onClear(() => this.congestions.delete(congestion));
     if (bottleneck.isClear) return;
     for (const node of nodes) this.pause(node, congestion);
-    for (const watch of this.watchers) watch(congestion);
-    const source = cause.source === 'limit' ? 'limit' : 'backlog';
-    for (const sender of senders) {
-      const isKnown = (each: Congestion): boolean =>
-        each.type === sender.type && each.bottleneck === bottleneck && (source === 'backlog' || each.source === source);
-      if (this.find(isKnown) === undefined) this.add({ ...sender, source, bottleneck, depth: depth + 1 }, sender.nodes);
-    }
+    for (const sender of senders)
+      if (this.find((each) => each.type === sender.type && each.bottleneck === bottleneck) === undefined)
+        this.add({ ...sender, bottleneck, depth: depth + 1 }, sender.nodes);
   }
 
-  private pause(node: number, { source, depth, type, kind, bottleneck, nodes }: Congestion): void {
+  private pause(node: number, { isBacklog, depth, type, kind, bottleneck, nodes }: Congestion): void {
     nodes.add(node);
-    this.flow.pause(node, `troupe/${source} ${depth} ${type}/${kind}`, bottleneck);
+    this.flow.pause(node, `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${type}/${kind}`, bottleneck);
   }
 }
 
 const concerns = (congestion: Congestion, type: string, kind: string): boolean =>
   congestion.type === type && (congestion.kind === kind || congestion.kind === '');
-
-/** The asks of a plain tell have a reserve, which lasts until the tells behind it are paused. */
-function shareOf({ isHolding, mustCommit, cannotRetry }: OutputGate): number {
-  if (!isHolding || !cannotRetry) return SHARE.retried;
-  return mustCommit ? Number.POSITIVE_INFINITY : SHARE.reserve;
-}
 
 function cannotPublish({ label, activation: { type, key } }: OutputGate, topic: string, reason: string): Error {
   const message = `${label} cannot publish on '${topic}': ${reason}. No subscriber received the payload. Retry the call after a delay, or give the subscriber another overflow rule.`;

@@ -13,10 +13,6 @@ export interface Work {
   readonly origin: Origin | undefined;
   /** Whether a failure could lose a plain tell. */
   readonly cannotRetry: boolean;
-  /** Whether it is a plain tell, or the `activated` hook. It waits before it starts, and then no full buffer fails it. */
-  readonly mustCommit: boolean;
-  /** The other node that has sent the call, if that node can be paused. */
-  readonly callerNode: number | undefined;
   readonly reply: DeferredReply | undefined;
   /** What a job does when it is its turn. */
   readonly run: ((work: Work) => void) | undefined;
@@ -63,8 +59,6 @@ export function job(run: Work['run'], answer: Work['answer'] = ignore, context?:
     requestId: undefined,
     origin,
     cannotRetry: false,
-    mustCommit: false,
-    callerNode: undefined,
     reply: undefined,
     run,
     isCancelled: never,
@@ -83,10 +77,6 @@ export class Fifo<T> {
 
   unshift(item: T): void {
     this.next.push(item);
-  }
-
-  peek(): T | undefined {
-    return this.next.length > 0 ? this.next.at(-1) : this.later[0];
   }
 
   shift(): T | undefined {
