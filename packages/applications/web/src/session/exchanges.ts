@@ -13,6 +13,7 @@ import {
 } from '../contract.ts';
 import { invalid, notFound, stopping, tooDeep, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
+import { isDeeperThan } from '../routes/schema.ts';
 import { failureOf } from '../server/failures.ts';
 import { Link } from '../server/link.ts';
 import type { Caller } from '../server/revocations.ts';
@@ -23,6 +24,8 @@ import { type Address, type Home, Sessions } from './sessions.ts';
 
 /** The longest `timeout` of a call, and of a frame's `hold`, in milliseconds. */
 const TIMEOUT_MAX = 300_000;
+/** An encoded input that is deeper exceeds every `limits.depth`, and decoding it could overflow the stack. */
+const DEPTH_MAX = 1_100;
 
 /** Such a frame is read even if its user has too many waiting calls, because it may confirm or close something. */
 export const isSmallFrame = (bytes: number): boolean => bytes <= 4_096;
@@ -212,22 +215,19 @@ function operationOf(given: Operation | null): Operation<string> {
     [verb, group, name, key].every((field) => typeof field === 'string') &&
     [cursor, requestId, user].every((field) => field === undefined || typeof field === 'string');
   if (!isValid) throw invalid('Expected a call or a stream.');
-  try {
-    return {
-      id,
-      verb,
-      group,
-      name,
-      // Both fail their check, but the session would keep the long key until the client has confirmed that.
-      key: key.length > KEY_LENGTH_MAX ? '' : key,
-      input: JSON.stringify(input),
-      isRepeat: isRepeat === true,
-      cursor,
-      requestId,
-      timeout,
-      user,
-    };
-  } catch {
-    throw tooDeep();
-  }
+  if (isDeeperThan(input, DEPTH_MAX)) throw tooDeep();
+  return {
+    id,
+    verb,
+    group,
+    name,
+    // Both fail their check, but the session would keep the long key until the client has confirmed that.
+    key: key.length > KEY_LENGTH_MAX ? '' : key,
+    input: JSON.stringify(input),
+    isRepeat: isRepeat === true,
+    cursor,
+    requestId,
+    timeout,
+    user,
+  };
 }
