@@ -38,6 +38,7 @@ const FIELDS: Record<string, (n: number, x: unknown) => object> = {
   'a Set': (n, x) => new Set([x, union(n, x)]),
   'a union': union,
   'a list of a union': (n, x) => [union(n, x), union(n + 1, 0)],
+  'a list that was created with holes': (n, x) => Object.assign(new Array(2), [x, union(n, x)]),
   'a union of kinds': (n, x) => [new Date(n), new Set([x]), new Map([[x, n]]), { x }, new Handle([x])][n % 5] as object,
 };
 

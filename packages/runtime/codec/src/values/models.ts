@@ -91,18 +91,24 @@ export class ObjectModel {
 const beginsWithDigit = (key: string): boolean => /^\d/.test(key);
 const isData = (descriptor: PropertyDescriptor): boolean => Object.hasOwn(descriptor, 'value');
 
-/**
- * One array per packed V8 elements kind: any values, integers and doubles. Holes are excluded, as a prototype can fill
- * them.
- */
+/** One array per packed V8 elements kind: any values, integers and doubles. */
 const ARRAYS: readonly (readonly unknown[])[] = [[null], [0], [0.5]];
+/** The kinds that can have holes. V8 also gives them to dense arrays, such as literals once it has seen sparse ones. */
+const HOLEY_ARRAYS: readonly (readonly unknown[])[] = [
+  Object.assign(new Array(2), [0]),
+  Object.assign(new Array(2), [0.5]),
+  Object.assign(new Array(2), [null]),
+];
+
+/** Returns true if an array is known to have no holes. An element of the prototype would hide one. */
+const isDense = (value: readonly unknown[]): boolean => Array.prototype.length === 0 && !value.includes(undefined);
 
 /** The elements kinds that hold only numbers and holes, each with the bytes that such a number needs. */
 const NUMBER_ARRAYS: readonly (readonly [model: readonly number[], width: 4 | 8])[] = [
   [[0], 4],
   [[0.5], 8],
-  [new Array<number>(1).fill(0), 4],
-  [new Array<number>(1).fill(0.5), 8],
+  [HOLEY_ARRAYS[0] as number[], 4],
+  [HOLEY_ARRAYS[1] as number[], 8],
 ];
 /** Without a model, checking an array of numbers reads its elements. This many of them count as one listing. */
 const NUMBERS_PER_LISTING = 16;
@@ -126,6 +132,8 @@ export class ArrayModels {
     if (classes === undefined) return false;
     for (let index = 0; index < ARRAYS.length; index++)
       if (classes.areSame(value, ARRAYS[index] as object)) return true;
+    for (let index = 0; index < HOLEY_ARRAYS.length; index++)
+      if (classes.areSame(value, HOLEY_ARRAYS[index] as object)) return isDense(value);
     return false;
   }
 
@@ -136,8 +144,7 @@ export class ArrayModels {
   numberWidth(value: readonly unknown[]): 0 | 4 | 8 {
     const classes = this.classes ?? this.count(Math.ceil(value.length / NUMBERS_PER_LISTING));
     const width = classes && NUMBER_ARRAYS.find(([model]) => classes.areSame(value, model))?.[1];
-    // An element of the prototype would hide a hole.
-    return width === undefined || Array.prototype.length > 0 || value.includes(undefined) ? 0 : width;
+    return width !== undefined && isDense(value) ? width : 0;
   }
 
   private count(listings: number): HiddenClasses | undefined {
