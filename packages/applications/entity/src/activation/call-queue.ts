@@ -65,7 +65,7 @@ export class CallQueue {
     const { incoming } = this;
     this.incoming = [];
     for (let index = 0; index < incoming.length; index++) {
-      if (this.yieldsThread()) {
+      if (this.activation.contents.outbox?.isMoving || this.yieldsThread()) {
         this.incoming = incoming.slice(index).concat(this.incoming);
         return;
       }

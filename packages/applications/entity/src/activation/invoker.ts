@@ -103,6 +103,7 @@ export class Invoker {
   /** Commits a handler that has returned. Tells that are too large for the record are stored first. */
   private succeed(invocation: Invocation, value: unknown, end: Running['end']): void {
     const { gate } = invocation;
+    if (gate.isHolding) gate.activation.contents.makeRoomForTells(gate);
     const preparing = gate.isHolding ? invocation.prepare?.() : undefined;
     if (!(gate.needsAttachment || preparing) || !gate.isHolding) return this.settle(invocation, false, value, end);
     gate.isHolding = false;

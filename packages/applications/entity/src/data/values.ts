@@ -44,11 +44,23 @@ export function encodeValue(
   return buffer.slice(0, end);
 }
 
-/** Encodes a state, and calls `visit` with each ref in it. */
-export function encodeState(state: unknown, visit: (ref: EntityAddress) => void): Uint8Array {
+/**
+ * Encodes a state, and calls `visit` with each ref in it.
+ *
+ * @param check Is called if the state has instances of classes, whose `decode` functions could fail.
+ */
+export function encodeState(
+  state: unknown,
+  visit: (ref: EntityAddress) => void,
+  check: (bytes: Uint8Array) => void,
+): Uint8Array {
+  const { instances } = (encoders.get('state') ?? newEncoder('state')).rules;
+  const before = instances.count;
   onRef = visit;
   try {
-    return encodeValue('state', state);
+    const bytes = encodeValue('state', state);
+    if (instances.count !== before) check(bytes);
+    return bytes;
   } finally {
     onRef = undefined;
   }

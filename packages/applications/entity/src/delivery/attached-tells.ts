@@ -1,6 +1,6 @@
 /**
  * The stored form of tells that do not fit in their sender's record. They are written to an attachment before their
- * handler commits. The record then lists the ranges of those that are still unacknowledged.
+ * handler commits, or when the record overflows. The record then lists the ranges of those that are still unacknowledged.
  */
 
 import type { MessageContext } from '@troupe/actors';
@@ -23,6 +23,9 @@ export const STAGED_BYTES_MAX: Threshold = threshold('entity.attached-tells.stag
 
 export class AttachedTells {
   bytes = 0;
+  count = 0;
+  /** How many ranges the last save has listed. */
+  rangeCount = 0;
   private readonly attachments: Attachments;
   /** The unacknowledged messages of each attachment. */
   private readonly messages = new Map<string, Set<Outgoing>>();
@@ -42,13 +45,28 @@ export class AttachedTells {
     // A receiver or a shard that is down then leaves few ranges behind.
     const byReceiver = [...Map.groupBy(tells, ({ to }) => to).values()].flat();
     const messages = [...Map.groupBy(byReceiver, ({ to }) => shardOfId(to)).values()].flat();
+    const id = await this.store(messages);
+    for (const [index, message] of messages.entries()) message.position = [id, index];
+    return messages.concat(staged);
+  }
+
+  /** Stores tells that are in the record. `take` removes one from there, and returns false if it has left meanwhile. */
+  async move(messages: readonly Outgoing[], take: (message: Outgoing) => boolean): Promise<void> {
+    const id = await this.store(messages);
+    this.messages.set(id, new Set());
+    for (const [index, message] of messages.entries()) {
+      if (!take(message)) continue;
+      message.position = [id, index];
+      this.add(id, message);
+    }
+  }
+
+  private store(messages: readonly Outgoing[]): Promise<string> {
     let bytes = 0;
     const parts = [...Map.groupBy(messages, ({ size }) => Math.floor((bytes += size) / PART_BYTES.value)).values()];
     const rowOf = ({ to, kind, payload, context, stepCall }: Outgoing): Row =>
       stepCall ? [escapeId(to), kind, payload, context, stepCall] : [escapeId(to), kind, payload, context];
-    const id = await this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
-    for (const [index, message] of messages.entries()) message.position = [id, index];
-    return messages.concat(staged);
+    return this.attachments.write(parts.length, (index) => pack(parts[index]?.map(rowOf)));
   }
 
   async read(ranges: readonly OutboxRange[]): Promise<Outgoing[]> {
@@ -71,12 +89,14 @@ export class AttachedTells {
   add(id: string, message: Outgoing): void {
     this.messages.set(id, (this.messages.get(id) ?? new Set()).add(message));
     this.bytes += message.size;
+    this.count++;
     this.cached = undefined;
   }
 
   delete(id: string, message: Outgoing): void {
     this.messages.get(id)?.delete(message);
     this.bytes -= message.size;
+    this.count--;
     this.cached = undefined;
   }
 
@@ -84,7 +104,9 @@ export class AttachedTells {
   ranges(): readonly OutboxRange[] {
     for (const [id, { size }] of this.messages)
       if (size === 0 && this.messages.delete(id)) this.attachments.release(id);
-    return (this.cached ??= [...this.messages].flatMap(([id, messages]) => rangesOf(id, messages)));
+    this.cached ??= [...this.messages].flatMap(([id, messages]) => rangesOf(id, messages));
+    this.rangeCount = this.cached.length;
+    return this.cached;
   }
 }
 

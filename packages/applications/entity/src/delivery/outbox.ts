@@ -6,11 +6,15 @@
  * A record with an outbox is due at `retryAt`. The reminder clock then wakes the entity, which resends. The same
  * mechanism resumes an outbox after a restart.
  *
+ * A handler that no caller would retry may overflow the record, whose messages then move to an attachment. Waiting for
+ * the receivers instead would deadlock if one of them asks this entity. `room()` holds back the senders of that handler.
+ *
  * New work for a queue or a run in the same PostgreSQL store is not sent. The save adds it to the staging table. Work
  * that does not fit in one save enters the outbox, from which the next saves move it. Handlers and replies wait for that.
  */
 
 import { actorError } from '@troupe/actors';
+import { Bottleneck } from '@troupe/actors/internal';
 import { share } from '@troupe/codec';
 import { assert } from '@troupe/protocol';
 import { pauseAfter, threshold } from '@troupe/protocol/internal';
@@ -31,6 +35,8 @@ import { Fifo } from './work.ts';
 
 /** The most bytes of messages in the record, and in attachments. */
 const OUTBOX_BYTES_MAX = { record: 2 ** 21, attached: 2 * ATTACHED_MAX.bytes } as const;
+/** The most messages in attachments, and ranges of them in the record, up to which the record may overflow. */
+const OVERFLOW_MAX = { messages: ATTACHED_MAX.messages, ranges: 100_000 } as const;
 /** Beyond this many unanswered deliveries, further ones wait, so that other callers can still use the router. */
 const IN_FLIGHT_MAX = { messages: threshold('entity.outbox.inFlight', 32_768, [2, 5]), bytes: 2 ** 24 } as const;
 /** From this size, handlers wait for the outbox to shrink, as long as a message was accepted in the last `stall` ms. */
@@ -49,6 +55,10 @@ export class Outbox {
   /** The saver takes these with the next change. */
   staged: StagedTells | undefined = undefined;
   replies: HeldReplies | undefined = undefined;
+  /** Set from an overflow of the record until the messages in attachments have been accepted. */
+  overflow: Bottleneck | undefined = undefined;
+  /** Whether the messages of the record are being written to an attachment. No call starts meanwhile. */
+  isMoving = false;
   private readonly activation: Sender;
   /** The last message for each receiver. */
   private readonly tails = new Map<string, Outgoing>();
@@ -66,6 +76,7 @@ export class Outbox {
   private failures: number;
   private isRetryPending = false;
   private progressAt = 0;
+  private isWatchingStall = false;
 
   constructor(activation: Sender, stored: Extras['outbox']) {
     this.activation = activation;
@@ -96,7 +107,7 @@ export class Outbox {
 
   /** Whether handlers should wait, so that a fast sender does not fill the outbox. */
   get isCongested(): boolean {
-    if (this.isStaging || (this.staged?.bytes ?? 0) >= BACKPRESSURE.bytes.value) return true;
+    if (this.isMoving || this.isStaging || (this.staged?.bytes ?? 0) >= BACKPRESSURE.bytes.value) return true;
     return (
       this.bytes >= BACKPRESSURE.bytes.value &&
       this.activation.kernel.timers.now() - this.progressAt < BACKPRESSURE.stall
@@ -111,6 +122,36 @@ export class Outbox {
   /** Returns whether a receiver has not yet confirmed all of its messages. */
   hasMessagesFor(id: string): boolean {
     return this.tails.has(id);
+  }
+
+  /** Returns whether an attachment could take the messages of the record, and this many further bytes. */
+  canOverflow(bytes: number): boolean {
+    const { bytes: attached = 0, count = 0, rangeCount = 0 } = this.attachedTells ?? {};
+    const fits = attached + this.bytes + bytes <= OUTBOX_BYTES_MAX.attached;
+    return fits && count < OVERFLOW_MAX.messages && rangeCount < OVERFLOW_MAX.ranges;
+  }
+
+  /** Moves the messages of the record to an attachment, if they exceed its limit. */
+  moveOverflow(): void {
+    if (this.isMoving || this.bytes <= OUTBOX_BYTES_MAX.record) return;
+    const { activation } = this;
+    this.isMoving = true;
+    this.overflow ??= new Bottleneck();
+    const onMoved = (): void => {
+      this.isMoving = false;
+      if (activation.isClosed) return;
+      if (this.attached.count === 0) this.endOverflow();
+      activation.save();
+      activation.kernel.current.as(undefined, () => activation.run());
+    };
+    // A write fails only if the entity has lost its shard.
+    this.attached.move([...this.inRecord], (message) => this.removeFromRecord(message)).then(onMoved, () => {});
+  }
+
+  endOverflow(): void {
+    const { overflow } = this;
+    this.overflow = undefined;
+    overflow?.clear();
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
@@ -264,11 +305,18 @@ export class Outbox {
       message.status = 'removed';
       message.next = undefined;
       if (message.position !== undefined) this.attached.delete(message.position[0], message);
-      else if (this.inRecord.delete(message)) this.bytes -= message.size;
+      else this.removeFromRecord(message);
     }
+    if (!this.isMoving && this.attachedTells?.count === 0) this.endOverflow();
     const bytes = this.bytes + (this.attachedTells?.bytes ?? 0);
     assert(this.isEmpty === (bytes === 0), 'the size of an outbox to match its messages');
     return removed;
+  }
+
+  private removeFromRecord(message: Outgoing): boolean {
+    const wasThere = this.inRecord.delete(message);
+    if (wasThere) this.bytes -= message.size;
+    return wasThere;
   }
 
   private onAnswer(message: Outgoing, receipt: unknown, err: unknown): void {
@@ -293,7 +341,7 @@ export class Outbox {
       if (this.isEmpty) [this.failures, this.isRetryPending] = [0, false];
       activation.kernel.use(Progress).notify();
       activation.saveLater();
-      activation.resume();
+      this.resumeHandlers();
     } else if (receipt === 'stale') this.renumber(message);
     else {
       message.status = 'waiting';
@@ -301,6 +349,19 @@ export class Outbox {
       if (err !== undefined || !isStaged(activation, activation.id, message.to)) this.replies?.giveUp();
       if (!this.isRetryPending) this.retryLater(message, err);
     }
+  }
+
+  /** Resumes them now, and again when they stop waiting for receivers that make no further progress. */
+  private resumeHandlers(): void {
+    const { activation } = this;
+    const left = this.progressAt + BACKPRESSURE.stall - activation.kernel.timers.now();
+    activation.resume();
+    if (this.isWatchingStall || this.bytes < BACKPRESSURE.bytes.value || left <= 0) return;
+    this.isWatchingStall = true;
+    activation.kernel.timers.after(Math.ceil(left), () => {
+      this.isWatchingStall = false;
+      this.resumeHandlers();
+    });
   }
 
   private renumber(stale: Outgoing): void {

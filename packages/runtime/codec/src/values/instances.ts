@@ -28,6 +28,8 @@ export function newInstance(parts: InstanceParts): object {
 
 /** The instances whose data is being traversed. An instance is created from its data, so the data cannot contain it. */
 export class OpenInstances {
+  /** How many instances have been traversed. */
+  count = 0;
   private readonly open: object[] = [];
 
   /** @throws Refusal if `value` is part of its own data. */
@@ -38,6 +40,7 @@ export class OpenInstances {
 
   /** Calls `visit`, which traverses the data of `value`. */
   within<R>(value: object, visit: () => R): R {
+    this.count++;
     this.open.push(value);
     try {
       return visit();
