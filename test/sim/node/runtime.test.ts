@@ -41,6 +41,18 @@ describe('time', () => {
     expect(elapsed).toEqual([61_500, 61_500, 61_500, 61_500, 61_500, [61, 5e8], 2024]);
   });
 
+  it('gives Temporal.Now the time of Date', async () => {
+    const [date, ...times] = await resultOf(async () => {
+      await timers.setTimeout(61_500);
+      const { Now } = Temporal;
+      const zone = 'Asia/Tokyo';
+      const parts = [Now.plainDateTimeISO(zone), Now.plainDateISO(zone).toPlainDateTime(Now.plainTimeISO(zone))];
+      const all = [Now.instant(), Now.zonedDateTimeISO(), ...parts.map((each) => each.toZonedDateTime(zone))];
+      return [Date.now(), ...all.map((each) => each.epochMilliseconds)];
+    });
+    expect(times).toEqual([date, date, date, date]);
+  });
+
   it('runs, refreshes and clears timers', async () => {
     const fired = await resultOf(async () => {
       const [start, names] = [Date.now(), [] as string[]];

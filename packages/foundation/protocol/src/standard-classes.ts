@@ -15,6 +15,14 @@ const toText = (instance: object): unknown => bare(instance).toString();
 const toUnits = (duration: object): unknown =>
   Object.fromEntries(DURATION_UNITS.map((unit) => [unit, Reflect.get(bare(duration), unit)]));
 
+/** Text rounds an offset to minutes, which can select another instant. No time zone has had seconds since 1972. */
+function toZonedText(instance: object): unknown {
+  const time = bare(instance) as Temporal.ZonedDateTime;
+  const text = time.toString();
+  if (time.epochMilliseconds > Date.UTC(1973, 0) || time.equals(text)) return text;
+  return text.replace(/[+-]\d\d:\d\d(?=\[)/, time.offset.padEnd(9, ':00'));
+}
+
 const ENCODERS: ReadonlyMap<string, (instance: object) => unknown> = new Map([
   ['Headers', toPairs],
   ['URLSearchParams', toPairs],
@@ -26,7 +34,7 @@ const ENCODERS: ReadonlyMap<string, (instance: object) => unknown> = new Map([
   ['Temporal.PlainMonthDay', toText],
   ['Temporal.PlainTime', toText],
   ['Temporal.PlainYearMonth', toText],
-  ['Temporal.ZonedDateTime', toText],
+  ['Temporal.ZonedDateTime', toZonedText],
 ]);
 
 /** Returns the standard class with this tag and its codec, if the runtime has the class. */

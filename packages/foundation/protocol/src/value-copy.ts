@@ -30,7 +30,7 @@ export function copyValue(value: unknown): unknown {
 /** Returns whether an object is a plain record, with or without a prototype. */
 export function isRecord(value: object): value is Record<string, unknown> {
   const prototype = localPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null || inheritsNothing(prototype);
+  return prototype === Object.prototype || (prototype === null ? !JSON.isRawJSON(value) : inheritsNothing(prototype));
 }
 
 function copyOf(value: unknown, copies: Copies): unknown {

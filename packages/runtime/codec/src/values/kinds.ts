@@ -130,6 +130,7 @@ const asyncGenerator: object = Object.getPrototypeOf(Object.getPrototypeOf(async
 /** Classifies an object that is not a proxy, a reference, or a plain object or array of this realm. */
 export function rareKind(value: object, prototype: object | null): Kind {
   if (prototype === null) {
+    if (JSON.isRawJSON(value)) throw new Refusal('a result of JSON.rawJSON', 'Send its text, or a bigint.');
     const tagged = Object.hasOwn(value, Symbol.toStringTag);
     if (tagged || Object.prototype.toString.call(value) === '[object Object]') return Kind.NullPrototype;
     throw new Refusal('a builtin whose prototype was removed', 'Do not change the prototypes of built-in objects.');

@@ -41,6 +41,7 @@ const REFUSED: readonly [name: string, make: () => unknown, path: string, got: R
   ['an instance of a Map subclass', () => ({ a: new Ledger() }), 'value.a', /class Ledger/],
   ['an instance of an Array subclass', () => ({ a: new Rows() }), 'value.a', /array of class Rows/],
   ['an object made from another', () => ({ a: Object.create({ b: 1 }) }), 'value.a', /instance of class/],
+  ['raw JSON', () => JSON.rawJSON('12345678901234567890'), 'value', /JSON.rawJSON/],
   ['a WeakMap', () => new WeakMap(), 'value', /class WeakMap/],
   ['a WeakRef', () => new WeakRef({}), 'value', /class WeakRef/],
   ['a property of a URL', () => Object.assign(new URL('http://a/'), { x: 1 }), 'value', /encode function threw/],

@@ -1,4 +1,3 @@
-/// <reference lib="esnext.temporal" />
 import * as util from 'node:util';
 import { expect, it } from 'vitest';
 import { Decoder, Encoder, valueInspector } from '../index.ts';
@@ -24,4 +23,17 @@ it.each([
 
 it('a duration keeps its units', () => {
   expect(send(Temporal.Duration.from({ milliseconds: 1_500 })).milliseconds).toBe(1_500);
+});
+
+it('a zoned time keeps its instant where the offset has changed by seconds', () => {
+  const change = Temporal.ZonedDateTime.from('1952-01-01[Pacific/Niue]').getTimeZoneTransition('next');
+  for (let seconds = -30; seconds <= 30; seconds++) {
+    const time = (change as Temporal.ZonedDateTime).add({ seconds });
+    expect(send(time).epochNanoseconds).toBe(time.epochNanoseconds);
+  }
+});
+
+it('a zoned time whose text cannot be read is rejected when it is sent', () => {
+  const earliest = new Temporal.ZonedDateTime(-8_640_000_000_000_000_000_000n, 'America/New_York');
+  expect(() => send(earliest)).toThrow(expect.objectContaining({ code: 'TROUPE_VALUE_REFUSED' }));
 });

@@ -41,7 +41,7 @@ export const GUARDED_FUNCTIONS: readonly GuardedFunctions[] = [
   ['Intl.DateTimeFormat', () => Intl.DateTimeFormat.prototype, TIME, ['formatToParts'], hasNoDate],
   [
     'Temporal.Now',
-    () => (globalThis as { Temporal?: { Now: object } }).Temporal?.Now,
+    () => globalThis.Temporal?.Now,
     TIME,
     ['instant', 'plainDateISO', 'plainDateTimeISO', 'plainTimeISO', 'zonedDateTimeISO'],
   ],

@@ -6,6 +6,9 @@ const uptime = ({ thread }: Call): number => thread.uptime;
 const atWallTime = (call: Call): unknown => call.original(wall(call));
 const file = (call: Call, parts: unknown, name: unknown, options?: object): unknown =>
   call.original(parts, name, { ...options, lastModified: wall(call) });
+const instant = (call: Call): Temporal.Instant => Temporal.Instant.fromEpochMilliseconds(Math.floor(wall(call)));
+const zoned = (call: Call, zone: Temporal.TimeZoneLike = Temporal.Now.timeZoneId()): Temporal.ZonedDateTime =>
+  instant(call).toZonedDateTimeISO(zone);
 
 export const CLOCKS: StandIns = {
   'Date.now': wall,
@@ -13,6 +16,11 @@ export const CLOCKS: StandIns = {
   'Date()': (call) => String(new Date(wall(call))),
   'Intl.DateTimeFormat#format without a date': atWallTime,
   'Intl.DateTimeFormat.formatToParts': atWallTime,
+  'Temporal.Now.instant': instant,
+  'Temporal.Now.zonedDateTimeISO': zoned,
+  'Temporal.Now.plainDateTimeISO': (call, zone?: Temporal.TimeZoneLike) => zoned(call, zone).toPlainDateTime(),
+  'Temporal.Now.plainDateISO': (call, zone?: Temporal.TimeZoneLike) => zoned(call, zone).toPlainDate(),
+  'Temporal.Now.plainTimeISO': (call, zone?: Temporal.TimeZoneLike) => zoned(call, zone).toPlainTime(),
   File: file,
   'buffer.File': file,
   'event.timeStamp': uptime,
