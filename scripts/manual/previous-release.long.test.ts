@@ -15,10 +15,10 @@ afterAll(() => release?.[Symbol.dispose]());
 const pathsOf = (pattern: string, exclude: string[] = []): string[] =>
   release === undefined ? [] : globSync(pattern, { cwd: release.path, exclude }).sort();
 
-const read = (path: string) => ({ path, text: readFileSync(join(release?.path ?? '', path), 'utf8') });
-
 /** The upgrade steps that the examples need, as a file, a text in it, and its replacement. */
 const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [
+  // This function is internal, and no longer needs the public key.
+  ['examples/consortium/faulty-party.ts', 'transportOf(key, own)', 'transportOf(key)'],
   // A lease can expire on a slow machine, and `await using` reports that unless the block has unlocked.
   [
     'examples/shop/shop.ts',
@@ -27,16 +27,22 @@ const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: st
   ],
 ];
 
+/** Reads a file of the release, and takes its upgrade steps. */
+function read(path: string) {
+  let text = readFileSync(join(release?.path ?? '', path), 'utf8');
+  for (const [, before, after] of UPGRADE_STEPS.filter(([each]) => join(each) === join(path))) {
+    expect(text).toContain(before);
+    text = text.replace(before, after);
+  }
+  return { path, text };
+}
+
 /** Runs an example in a folder inside the workspace, where it imports the packages of this checkout. */
 function expectToPass(main: string): void {
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   using folder = mkdtempDisposableSync(join(ROOT, 'dist', 'previous-'));
   cpSync(join(release?.path ?? '', 'examples'), join(folder.path, 'examples'), { recursive: true });
-  for (const [path, before, after] of UPGRADE_STEPS) {
-    const { text } = read(path);
-    expect(text).toContain(before);
-    writeFileSync(join(folder.path, path), text.replace(before, after));
-  }
+  for (const [path] of UPGRADE_STEPS) writeFileSync(join(folder.path, path), read(path).text);
   // Some examples read these.
   cpSync(join(ROOT, 'docs'), join(folder.path, 'docs'), { recursive: true });
   for (const name of ['packages', 'scripts']) symlinkSync(join(ROOT, name), join(folder.path, name), 'junction');

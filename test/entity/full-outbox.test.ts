@@ -1,6 +1,7 @@
 /** A plain tell is not lost when the outbox of its entity is full. Time is virtual. */
 
-import { defineEntity } from 'troupe/entity';
+import { defineActor } from 'troupe';
+import { defineEntity, type EntityRef } from 'troupe/entity';
 import { RandomChooser } from 'troupe/sim';
 import { expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
@@ -10,7 +11,8 @@ import { collect, start, watch } from './fixtures/kit.ts';
 const PADDING = 'x'.repeat(50_000);
 const LONG = { timeout: 600_000 };
 
-type Route = 'sink' | 'self' | 'through itself' | 'and back' | 'asking back' | 'asking through' | 'none';
+type Route =
+  'sink' | 'self' | 'through itself' | 'and back' | 'asking back' | 'asking through' | 'asking the importer' | 'none';
 type Item = readonly [number: number, route: Route, padding: string];
 
 const Source = defineEntity(import.meta, 'Source', {
@@ -42,6 +44,7 @@ const Sink = defineEntity(import.meta, 'Sink', {
   on: {
     async take(state, item: Item, ctx): Promise<void> {
       state.taken.push(item[0]);
+      if (item[1] === 'asking the importer') await importer?.ask.report();
       if (item[1] === 'and back') ctx.tell(Source, ctx.key).receive(item);
       if (item[1] === 'asking back') await ctx.entity(Source, ctx.key).ask.receive(item);
       if (item[1] === 'asking through') await ctx.entity(Relay, ctx.key).ask.receive(item);
@@ -59,6 +62,18 @@ const Relay = defineEntity(import.meta, 'Relay', {
     receive: (_state, item: Item, ctx): Promise<void> => ctx.entity(Source, ctx.key).ask.receive(item),
   },
 });
+
+const Importer = defineActor(import.meta, 'Importer', {
+  init: () => ({}),
+  on: {
+    async batch(_state, { source, items }: { source: EntityRef<{ put(item: Item): void }>; items: Item[] }) {
+      await source.room();
+      for (const each of items) source.tell.put(each);
+    },
+    report() {},
+  },
+});
+let importer: { ask: { report(): Promise<void> } } | undefined;
 
 const Greeter = defineEntity(import.meta, 'Greeter', {
   init: () => ({ count: 0 }),
@@ -134,6 +149,31 @@ it.each([Source, Relay])('room() waits for the receiver, however long that takes
   expect(room.outcome).toBeUndefined();
 });
 
+it('room() limits the bytes of pending tells', async () => {
+  const { system, source, sink, losses } = await stalled(60_000);
+  let sent = 0;
+  const padding = PADDING.repeat(8);
+  const producing = (async () => {
+    for (; sent < 1_500; await source.room()) source.tell.put([sent++, 'sink', padding]);
+  })();
+  await system.advance(30_000);
+  expect([sent < 1_000, losses()]).toEqual([true, []]);
+  await system.advance(3_000_000);
+  await producing;
+  expect([await sink.ask.taken(), losses()]).toEqual([upTo(1_500), []]);
+});
+
+it('an actor that awaits room() does not block a receiver that asks it', async () => {
+  const { system, entities, source, sink } = await stalled(4_000);
+  const actor = (importer = await system.spawn(Importer));
+  for (let first = 0; first < 100; first += 10) {
+    actor.tell.batch({ source, items: upTo(10).map((n) => item(first + n, 'asking the importer')) });
+    await system.advance(300);
+  }
+  await system.advance(200_000);
+  expect([await sink.ask.taken(), await collect(entities.setAside(Sink))]).toEqual([upTo(100), []]);
+});
+
 it('an activated hook that tells does not keep a full outbox from draining after a restart', async () => {
   const { system, disk, after, stop } = await start([Greeter]);
   const send = (n: number) => after(5_000, system.entity(Greeter, 'g').ask.put(item(n)));
@@ -145,14 +185,20 @@ it('an activated hook that tells does not keep a full outbox from draining after
   expect(await next.system.entity(Sink, 'a').ask.taken()).toEqual([-1, ...upTo(sent), -1]);
 });
 
-it('the messages survive a restart during the outage', async () => {
+it('the messages and the backpressure survive a restart during the outage', async () => {
   const { system, disk, stop } = await start([Source]);
   for (const n of upTo(200)) system.entity(Source, 'a').tell.put(item(n));
   await system.advance(10_000);
   await stop();
+  const middle = await start([Source], { disk, startAt: 300_000 });
+  const source = middle.system.entity(Source, 'a');
+  source.tell.put([200, 'sink', '']);
+  await middle.system.advance(10_000);
+  expect(await middle.after(1_000, source.room())).toBe('pending');
+  await middle.stop();
   const next = await start([Source, Sink], { disk, startAt: 600_000 });
   await next.system.advance(200_000);
-  expect(await next.system.entity(Sink, 'a').ask.taken()).toEqual(upTo(200));
+  expect(await next.system.entity(Sink, 'a').ask.taken()).toEqual(upTo(201));
 });
 
 const ROUTES = ['sink', 'self', 'through itself', 'and back', 'asking back', 'asking through', 'none'] as const;

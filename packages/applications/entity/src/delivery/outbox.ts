@@ -35,6 +35,8 @@ import { Fifo } from './work.ts';
 
 /** The most bytes of messages in the record, and in attachments. */
 const OUTBOX_BYTES_MAX = { record: 2 ** 21, attached: 2 * ATTACHED_MAX.bytes } as const;
+/** Beyond this size, the messages of the record are moved to an attachment. */
+const OVERFLOW_BYTES = threshold('entity.outbox.overflowBytes', OUTBOX_BYTES_MAX.record, [64, 512]);
 /** The most messages in attachments, and ranges of them in the record, up to which the record may overflow. */
 const OVERFLOW_MAX = { messages: ATTACHED_MAX.messages, ranges: 100_000 } as const;
 /** Beyond this many unanswered deliveries, further ones wait, so that other callers can still use the router. */
@@ -131,12 +133,13 @@ export class Outbox {
     return fits && count < OVERFLOW_MAX.messages && rangeCount < OVERFLOW_MAX.ranges;
   }
 
-  /** Moves the messages of the record to an attachment, if they exceed its limit. */
+  /** Notes an overflow, which may stem from an earlier activation, and moves the messages of a full record. */
   moveOverflow(): void {
-    if (this.isMoving || this.bytes <= OUTBOX_BYTES_MAX.record) return;
+    if (this.bytes + (this.attachedTells?.bytes ?? 0) <= OVERFLOW_BYTES.value) return;
+    this.overflow ??= new Bottleneck();
+    if (this.isMoving || this.bytes <= OVERFLOW_BYTES.value) return;
     const { activation } = this;
     this.isMoving = true;
-    this.overflow ??= new Bottleneck();
     const onMoved = (): void => {
       this.isMoving = false;
       if (activation.isClosed) return;
@@ -161,7 +164,7 @@ export class Outbox {
     const { type, key } = this.activation;
     throw actorError(
       'TROUPE_MAILBOX_FULL',
-      `The outbox of ${nameOf(type.name, key)} has reached ${limit} bytes, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
+      `The outbox of ${nameOf(type.name, key)} has ${this.bytes + (this.attachedTells?.bytes ?? 0)} bytes of messages and is full, because its receivers are not accepting messages. The call changed nothing. Try again later.`,
     );
   }
 

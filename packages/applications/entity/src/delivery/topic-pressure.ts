@@ -14,7 +14,7 @@
 
 import { actorError, type Topic } from '@troupe/actors';
 import { type BareKernel, type Cell, type EntityAddress, Topics } from '@troupe/actors/host';
-import { type Bottleneck, TopicFlow } from '@troupe/actors/internal';
+import { Bottleneck, TopicFlow } from '@troupe/actors/internal';
 import { Caller } from '@troupe/service-kit/internal';
 import { nameOf } from '../errors.ts';
 import type { OutputGate } from './output-gate.ts';
@@ -23,6 +23,8 @@ import type { OutputGate } from './output-gate.ts';
 const SHARE = { congested: 0.75, retried: 1, accepted: 8 } as const;
 /** The longest chain of congested handlers. Handlers that call each other would otherwise keep each other congested. */
 const DEPTH_MAX = 8;
+/** How often an actor that waits for a backlog checks its mailbox, in milliseconds. */
+const ASK_POLL = 200;
 const PAUSE_NAME = /^troupe\/(entity|backlog) (\d) ([^/]+)\/([^\n]*)(?:\n(.*))?$/s;
 
 interface Congestion {
@@ -48,6 +50,7 @@ interface Congestion {
   readonly nodes: Set<number>;
 }
 
+type Context = Parameters<BareKernel['probes']['untilRoom']>[0];
 type Cause = Omit<Congestion, 'isEnforced' | 'exempt' | 'nodes'>;
 
 export class TopicPressure {
@@ -122,7 +125,7 @@ export class TopicPressure {
 
   /** Resolves after `pending` has, when no handler of the entity's type is congested. */
   room({ definition: { name }, key }: EntityAddress, pending: () => Promise<void>): Promise<void> {
-    const { admission, current, probes } = this.kernel;
+    const { admission, current } = this.kernel;
     const ctx = current.context();
     const isOfTarget = (each: Congestion): boolean => each.type === name && (each.key ?? key) === key;
     if (ctx === undefined)
@@ -133,8 +136,29 @@ export class TopicPressure {
       });
     const waits = [...this.congestions]
       .filter((each) => isOfTarget(each) && !each.exempt.has(ctx.cell))
-      .map(({ bottleneck, exempt }) => probes.untilRoom(ctx, bottleneck).then(() => exempt.add(ctx.cell)));
+      .map((each) => this.waitInActor(ctx, each));
     return Promise.all([current.yieldingFirst(pending), ...waits]).then(() => {});
+  }
+
+  /** Probes do not pass through the receivers of a backlog. Any ask that waits for the actor could be theirs, and ends the wait. */
+  private async waitInActor(ctx: Context, { bottleneck, isBacklog, exempt }: Congestion): Promise<void> {
+    const { probes, timers } = this.kernel;
+    if (isBacklog && ctx.cell.hasWaitingAsk) return;
+    const wait = new Bottleneck(bottleneck.follow);
+    const over = Promise.withResolvers<void>();
+    bottleneck.onClear(() => wait.clear(), over.promise);
+    const check = (): void => {
+      if (ctx.cell.hasWaitingAsk) wait.clear();
+      else timer = timers.after(ASK_POLL, check);
+    };
+    let timer = isBacklog ? timers.after(ASK_POLL, check) : undefined;
+    try {
+      await probes.untilRoom(ctx, wait);
+      if (!wait.isClear) exempt.add(ctx.cell);
+    } finally {
+      timers.cancel(timer);
+      over.resolve();
+    }
   }
 
   private find(matches: (each: Congestion) => boolean): Congestion | undefined {
