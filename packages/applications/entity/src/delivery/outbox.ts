@@ -133,10 +133,14 @@ export class Outbox {
     return fits && count < OVERFLOW_MAX.messages && rangeCount < OVERFLOW_MAX.ranges;
   }
 
-  /** Notes an overflow, which may stem from an earlier activation, and moves the messages of a full record. */
+  /** Returns what senders should wait for, if there is an overflow. It may stem from an earlier activation. */
+  noteOverflow(): Bottleneck | undefined {
+    if (this.bytes + (this.attachedTells?.bytes ?? 0) > OVERFLOW_BYTES.value) this.overflow ??= new Bottleneck();
+    return this.overflow;
+  }
+
+  /** Moves the messages of the record to an attachment, if they exceed its limit. */
   moveOverflow(): void {
-    if (this.bytes + (this.attachedTells?.bytes ?? 0) <= OVERFLOW_BYTES.value) return;
-    this.overflow ??= new Bottleneck();
     if (this.isMoving || this.bytes <= OVERFLOW_BYTES.value) return;
     const { activation } = this;
     this.isMoving = true;
