@@ -1,9 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
-import { createSystem } from 'troupe';
+import { context, propagation, ROOT_CONTEXT, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
+import { createSystem, defineActor, type RefOf } from 'troupe';
+import { hasNatsServer } from 'troupe/nats/testing';
 import { instrument, withRequestContext } from 'troupe/telemetry';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { first, newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
 import { suiteDirectory } from '../directories.ts';
 import { Service } from './fixtures/service.ts';
 import type { ExportedSpan } from './fixtures/tracing.ts';
@@ -100,4 +102,32 @@ it('a tracing module that fails to load rejects instrument and leaves the system
   const service = await system.spawn(Service, undefined, { node: 'n1' });
   expect(await withRequestContext({ id: 'ann' }, () => service.ask.id())).toBeUndefined();
   expect(await system.whereis('troupe-telemetry:n1')).toBeUndefined();
+});
+
+const Parent = defineActor(import.meta, 'Parent', {
+  init: (_?: undefined) => ({}),
+  hooks: { started: (_state, ctx) => ctx.offer('parent') },
+  on: {
+    isRemote: () => {
+      const span = trace.getActiveSpan() as unknown as { parentSpanContext: { isRemote: boolean } };
+      return span.parentSpanContext.isRemote;
+    },
+  },
+});
+
+describe.skipIf(!hasNatsServer())('a parent span (needs nats-server)', () => {
+  const servers = sharedBroker();
+
+  it('is remote only if another process started it', async () => {
+    const join = newCluster(servers);
+    const options = { nodes: 'inline', definitions: [Parent] } as const;
+    const [a, b] = [await join('a', options), await join('b', options)];
+    for (const system of [a, b]) await instrument(system, { tracing });
+    const near = await a.spawn(Parent);
+    const far = await first<RefOf<typeof Parent>>(b, 'parent');
+    const span = { traceId: 'a'.repeat(32), spanId: 'b'.repeat(16), traceFlags: 1 };
+    const under = (isRemote: boolean, ref: typeof far) =>
+      context.with(trace.setSpanContext(ROOT_CONTEXT, { ...span, isRemote }), () => ref.ask.isRemote());
+    expect([await under(false, near), await under(false, far), await under(true, near)]).toEqual([false, true, true]);
+  });
 });

@@ -2,8 +2,9 @@
 
 import { mustHaveOnly, optionInvalid, System } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import { type Collection, collect } from './collection.ts';
+import { collect } from './collection.ts';
 import { observeMetrics } from './meter.ts';
+import type { NodeReading } from './metric.ts';
 import { NodeProbe } from './node-probe.ts';
 import { loadOpenTelemetry } from './open-telemetry.ts';
 import { prometheusText } from './prometheus.ts';
@@ -106,11 +107,11 @@ class SystemTelemetry implements Telemetry {
       if (result.status === 'rejected' && !isTroupeError(result.reason, 'TROUPE_NODE_DOWN')) throw result.reason;
     const provider = meterProvider ?? (await loadOpenTelemetry())?.metrics;
     if (provider !== undefined)
-      this.#subscriptions.push(observeMetrics(provider, () => this.#collect(), system.kernel.host.log));
+      this.#subscriptions.push(observeMetrics(provider, () => this.#readNodes(), system.kernel.host.log));
   }
 
   async prometheus(): Promise<string> {
-    return prometheusText(await this.#collect());
+    return prometheusText(collect(await this.#readNodes()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -123,7 +124,7 @@ class SystemTelemetry implements Telemetry {
     instrumented.delete(this.#system);
   }
 
-  async #collect(): Promise<Collection> {
+  async #readNodes(): Promise<NodeReading[]> {
     const system = this.#system;
     const probed = this.#disposal === undefined ? this.#nodesUp() : [];
     const [{ health, samples }] = await Promise.all([
@@ -131,7 +132,7 @@ class SystemTelemetry implements Telemetry {
       ...probed.map((node) => this.#probe(node).refresh()),
     ]);
     const up = this.#nodesUp();
-    const readings = [...system.counters()].map(([node, counters]) => ({
+    return [...system.counters()].map(([node, counters]) => ({
       node,
       isUp: up.includes(node),
       counters,
@@ -140,7 +141,6 @@ class SystemTelemetry implements Telemetry {
       parts: health.parts.filter((part) => part.node === node),
       services: samples.get(node) ?? [],
     }));
-    return collect(readings);
   }
 
   async #startLater(node: string): Promise<void> {

@@ -38,11 +38,11 @@ export class NodeTelemetry implements Interceptor {
 
   /** Instruments the node. Calling it again is harmless. @throws (rejects) TROUPE_MODULE_LOAD */
   async start(tracing: string | undefined): Promise<void> {
-    const { current, host, name } = this.#kernel;
+    const { current, host, name, nodes } = this.#kernel;
     // Install the interceptor first, so that request contexts propagate while the modules load.
     current.interceptor = this;
     const api = await loadOpenTelemetry();
-    if (api !== undefined) this.#spans ??= new Spans(api);
+    if (api !== undefined) this.#spans ??= new Spans(api, nodes.remote?.process);
     if (tracing === undefined) return;
     try {
       this.#tracing = (await host.load(tracing)) as object;

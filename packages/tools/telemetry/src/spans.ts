@@ -10,6 +10,8 @@ import { RESERVED_PREFIX } from './request-context.ts';
 
 const PARENT = `${RESERVED_PREFIX}traceparent`;
 const STATE = `${RESERVED_PREFIX}tracestate`;
+/** The cluster process that started the span. It is empty if the span came from outside Troupe's processes. */
+const PROCESS = `${RESERVED_PREFIX}process`;
 /** The prefix of each baggage entry's key. */
 const BAGGAGE = `${RESERVED_PREFIX}baggage:`;
 const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/i;
@@ -17,9 +19,12 @@ const TRACEPARENT = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/i;
 export class Spans {
   readonly api: OpenTelemetry;
   readonly #tracer: Tracer;
+  readonly #process: string | undefined;
 
-  constructor(api: OpenTelemetry) {
+  /** @param process the name of this process in its cluster */
+  constructor(api: OpenTelemetry, process: string | undefined) {
     this.api = api;
+    this.#process = process;
     this.#tracer = api.trace.getTracer(SCOPE);
   }
 
@@ -34,6 +39,8 @@ export class Spans {
     if (span !== undefined) {
       carrier[PARENT] = `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`;
       if (span.traceState !== undefined) carrier[STATE] = span.traceState.serialize();
+      const origin = span.isRemote === true ? '' : this.#process;
+      if (origin !== undefined) carrier[PROCESS] = origin;
     }
     for (const [key, { value }] of baggage?.getAllEntries() ?? []) carrier[BAGGAGE + key] = String(value);
     return carrier;
@@ -50,8 +57,8 @@ export class Spans {
         traceId,
         spanId,
         traceFlags: Number.parseInt(flags, 16),
-        // The sender is part of the same service, so samplers treat it as a local parent.
-        isRemote: false,
+        // Samplers treat a span from another thread of this process as a local parent.
+        isRemote: carrier[PROCESS] !== this.#process,
         ...(state !== undefined && { traceState: api.createTraceState(state) }),
       });
     }
