@@ -39,3 +39,12 @@ it('takes a new id after an update that reset the state', () => {
   const reset = update([update([]).state], () => ({ increments: new Map(), decrements: new Map() }));
   expect(update([reset.state]).writer).toBe('w1');
 });
+
+it('takes a new id if the state lacks an update that changed only a Temporal value', () => {
+  type Latest = { readonly at: Temporal.Instant };
+  const merge = (a: Latest, b: Latest) => (Temporal.Instant.compare(a.at, b.at) < 0 ? b : a);
+  const at = (time: number) => encodeValue({ at: Temporal.Instant.fromEpochMilliseconds(time) });
+  const writers = new CrdtWriters(() => 'new');
+  writers.record('key', 'old', [], at(2), merge);
+  expect([1, 3].map((time) => writers.writerFor('key', [at(time)], merge))).toEqual(['new', 'old']);
+});

@@ -1,6 +1,6 @@
 /**
- * Two state-based CRDTs whose `merge` functions can serve as a store's conflict resolver (Shapiro et al., 2011). The states
- * are plain data, and no function changes its arguments. `writer` is the id that `update` passes to its callback.
+ * Two state-based CRDTs whose `merge` functions can serve as a store's conflict resolver (Shapiro et al., 2011). No function
+ * changes its arguments. `writer` is the id that `update` passes to its callback.
  */
 import { optionInvalid } from '@troupe/actors';
 
