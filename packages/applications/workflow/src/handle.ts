@@ -1,6 +1,6 @@
-import { isDeepStrictEqual } from 'node:util';
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
+import { isSamePayload } from '@troupe/actors/internal';
 import type { EntityRef } from '@troupe/entity';
 import { decodeOn, EntityServiceHandle, kernelOf } from '@troupe/entity/extension';
 import { askOrStage, cancelledSend, type DirectCalls, followStaged, tellInTransaction } from '@troupe/entity/internal';
@@ -136,7 +136,7 @@ export class Workflows extends EntityServiceHandle {
           { ...options, timeout: options.timeout ?? Infinity },
           read,
         );
-        if (state.status !== last?.status || !isDeepStrictEqual(state.progress, last.progress))
+        if (state.status !== last?.status || !isSamePayload(state.progress, last.progress))
           yield this.#describe(name, id, state, output);
         last = state;
       }

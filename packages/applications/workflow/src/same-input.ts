@@ -1,11 +1,10 @@
 /** Tells a repeated `begin` from one that reuses the id of another run. */
 
+import { isSamePayload } from '@troupe/actors/internal';
 import type { RepeatChecks, StoredEntity } from '@troupe/entity/internal';
-import { isSameInput } from '@troupe/service-kit/internal';
 import { nameOf, workflowError } from './errors.ts';
 import { type Decode, payloadOf, type Turn } from './history.ts';
 import { INPUT_KEY, readValues, turnKey } from './items.ts';
-import { encode } from './limits.ts';
 import type { RunState } from './run-state.ts';
 
 interface Start {
@@ -45,10 +44,6 @@ export async function mustHaveInput(start: Start, run: StoredEntity, decode: Dec
 }
 
 function mustBeSameInput({ workflow, id, input }: Start, first: Uint8Array, decode: Decode): void {
-  if (
-    Buffer.compare(first, input) === 0 ||
-    isSameInput(decode(first), decode(input), (part) => encode('the input', part))
-  )
-    return;
+  if (Buffer.compare(first, input) === 0 || isSamePayload(decode(first), decode(input))) return;
   throw idConflict(workflow, id, 'exists with another input');
 }

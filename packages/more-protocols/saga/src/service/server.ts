@@ -15,7 +15,7 @@ import { EventHistory, type SagaMetrics } from './metrics.ts';
 import { firstPage } from './page.ts';
 import { Session, type SessionSetup } from './session.ts';
 import { StatusIndex } from './status-index.ts';
-import { isSameValue } from './values.ts';
+import { holdSameValue } from './values.ts';
 
 /** A position in the events of an orchestrator. */
 export interface EventCursor {
@@ -141,7 +141,7 @@ export class Server {
 
   #start({ kind, id, data, firstSent }: Extract<Call, { data: Uint8Array }>, respond: Respond): void {
     const known = this.session.state.runs.get(id)?.latest;
-    if (known !== undefined && !isSameValue(known.data, data))
+    if (known !== undefined && !holdSameValue(known.data, data))
       return this.#reject('TROUPE_SAGA_ID_CONFLICT', id, respond);
     // A repeated start may have had an effect.
     const error = known === undefined && firstSent === undefined ? this.#setup.log.memoryError?.() : undefined;
@@ -152,7 +152,7 @@ export class Server {
     // The age omits the time in transit, and the clocks of two machines may differ, so the earlier estimate counts.
     const firstSentAt = this.session.now() - Math.max(firstSent.age, this.#setup.host.wall() - firstSent.at) - 1;
     const outcome = this.#awaited.find(id);
-    if (outcome !== undefined && outcome.updatedAt >= firstSentAt && isSameValue(outcome.data, data)) stored();
+    if (outcome !== undefined && outcome.updatedAt >= firstSentAt && holdSameValue(outcome.data, data)) stored();
     else this.#change({ kind: 'start', id, data, firstSentAt }, respond, stored);
   }
 

@@ -4,8 +4,7 @@
  */
 import * as util from 'node:util';
 import { optionInvalid } from '@troupe/actors';
-import { Decoder, Encoder, valueInspector } from '@troupe/codec';
-import { isSameInput } from '@troupe/service-kit/internal';
+import { Decoder, Encoder, isSameValue, valueInspector } from '@troupe/codec';
 import { sagaError } from './errors.ts';
 
 const FORMAT_VERSION = 1;
@@ -42,8 +41,6 @@ export function decodeValue(bytes: Uint8Array | null): unknown {
 }
 
 /** Compares two encoded values, ignoring the order of object keys. */
-export function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
-  return (
-    Buffer.compare(a, b) === 0 || isSameInput(decodeValue(a), decodeValue(b), (part) => encodeValue('the data', part))
-  );
+export function holdSameValue(a: Uint8Array, b: Uint8Array): boolean {
+  return Buffer.compare(a, b) === 0 || isSameValue(decodeValue(a), decodeValue(b));
 }

@@ -240,6 +240,19 @@ describe('a probe', () => {
     }
   });
 
+  it('compares Temporal values by their contents, and refs by their actors', async () => {
+    await using system = testSystem();
+    const [probe, other] = [await system.probe(ListenerActor), await system.probe(ListenerActor)];
+    const payload = (day: string, ref = probe.ref) => ({ due: Temporal.PlainDate.from(day), ref }) as never;
+    const matches = (expected: never) => {
+      probe.ref.tell.rang(payload('2030-01-01'));
+      return probe.expect('rang', expected);
+    };
+    await matches(payload('2030-01-01'));
+    await expect(matches(payload('2030-01-02'))).rejects.toMatchObject(unmet);
+    await expect(matches(payload('2030-01-01', other.ref))).rejects.toMatchObject(unmet);
+  });
+
   it('matches messages in order by kind, value and predicate', async () => {
     await using system = testSystem();
     const probe = await system.probe(ListenerActor);

@@ -26,6 +26,8 @@ export interface Contents {
   readonly entries: Iterable<Entry>;
   /** Set if a message cannot carry the object. Its entries are then its enumerable properties. */
   readonly isUnsendable?: true;
+  /** Set if merely using the object may change its entries, as a cache in an instance does. */
+  readonly mayCache?: true;
 }
 
 /** Visiting the holes of a longer array could take minutes. */
@@ -61,7 +63,7 @@ export class ContentsReader {
       case Kind.Date:
         return { label: `Date ${(value as Date).getTime()}`, entries: NONE };
       case Kind.RegExp:
-        return { label: `RegExp ${value}`, entries: [['lastIndex', (value as RegExp).lastIndex]] };
+        return { label: `RegExp ${value}`, entries: [['lastIndex', (value as RegExp).lastIndex]], mayCache: true };
       case Kind.ArrayBuffer:
       case Kind.SharedMemory:
       case Kind.View:
@@ -69,7 +71,7 @@ export class ContentsReader {
         return { label: className(localPrototypeOf(value)), bytes: bytesOf(value as ArrayBuffer), entries: NONE };
       case Kind.Instance: {
         const { name, data } = instanceParts(value);
-        return { label: `instance ${name}`, entries: [['data', data]] };
+        return { label: `instance ${name}`, entries: [['data', data]], mayCache: true };
       }
       case Kind.Reference:
         return { label: 'reference', entries: [['data', this.rules.references?.encode(value)]] };
@@ -96,8 +98,10 @@ export class ContentsReader {
   /** The stack is left out, because it tells where the error was created and not what it reports. */
   private ofError(error: Error): Contents {
     const { registered, className: own, base, name, message, properties } = takeErrorApart(error, this.rules);
+    // Every DOMException arrives as a direct instance.
+    const type = base === 'DOMException' ? base : registered?.isExact === true ? registered.name : own;
     return {
-      label: `Error ${JSON.stringify([registered?.isExact === true ? registered.name : own, base, name, message])}`,
+      label: `Error ${JSON.stringify([type, base, name, message])}`,
       entries: properties.filter(({ key }) => key !== 'stack').map(({ key, value }) => [key, value]),
     };
   }
@@ -116,5 +120,17 @@ function elementEntries(array: readonly unknown[]): Iterable<Entry> {
 
 function bytesOf(value: ArrayBufferLike | ArrayBufferView): Uint8Array {
   if (!ArrayBuffer.isView(value)) return new Uint8Array(value.byteLength === 0 ? new ArrayBuffer(0) : value);
-  return value.byteLength === 0 ? new Uint8Array() : new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  if (value.byteLength === 0) return new Uint8Array();
+  const { buffer, byteOffset, byteLength } = withOneNaN(value as Float64Array);
+  return new Uint8Array(buffer, byteOffset, byteLength);
+}
+
+/** The bits of a NaN depend on the CPU, and on how V8 has compiled the code that computed it. */
+function withOneNaN(view: Float64Array): Float64Array {
+  const hasNaN = view[Symbol.toStringTag]?.startsWith('Float') && view.includes(Number.NaN);
+  if (!hasNaN) return view;
+  const copy = view.slice();
+  for (let index = 0; index < copy.length; index++)
+    if (Number.isNaN(copy[index])) copy.fill(Number.NaN, index, index + 1);
+  return copy;
 }

@@ -52,6 +52,26 @@ describe.each([...IN_PROCESS, ...PORTABLE])('in %s, an error', (_, send) => {
     });
   });
 
+  test('keeps the fields that its class defines with getters, also when it is sent on', () => {
+    class Overdrawn extends Error {
+      readonly #limits = { daily: 5 };
+      get limits(): object {
+        return this.#limits;
+      }
+      get socket(): Socket {
+        return new Socket();
+      }
+      get repeated(): Overdrawn {
+        return new Overdrawn();
+      }
+    }
+    const { limits, unsent } = send(send(new Overdrawn())) as Overdrawn & { unsent: string };
+    expect([limits, unsent]).toEqual([{ daily: 5 }, expect.stringContaining('error.socket')]);
+    const full = new (Reflect.get(globalThis, 'QuotaExceededError'))('full', { quota: 10, requested: 12 });
+    const { name, message, code, quota, requested } = send(send(full));
+    expect([name, message, code, quota, requested]).toEqual(['QuotaExceededError', 'full', full.code, 10, 12]);
+  });
+
   test('keeps the constants of its class, even if the class never calls Error', () => {
     function NotFound() {}
     NotFound.prototype = Object.assign(Object.create(Error.prototype), {
