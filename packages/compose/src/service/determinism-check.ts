@@ -59,7 +59,7 @@ export class DeterminismCheck {
       yield pause;
       const replayed = yield* replayUpTo(position, this.#table, indications);
       if (typeof replayed === 'string') return;
-      states.add((yield* digestOf(replayed.state.data)).values);
+      states.add((yield* digestOf(replayed.state.data)).strict.values);
     }
     this.hasFailed = states.size > 1;
   }
