@@ -381,8 +381,8 @@ describe('upon', () => {
     expect(await violationOf({ ...usual, always }, 15)).toBeUndefined();
   });
 
-  it('must name a handler or a core', () => {
-    expect(() => protocol({ upon: { missing() {} }, on: {} })).toThrow("each name in 'upon'");
+  it('must not name a part without indications', () => {
+    expect(() => protocol({ uses: { base }, upon: { base() {} }, on: {} })).toThrow("each name in 'upon'");
     expect(() => protocol({ start: (async () => {}) as never, on: {} })).toThrow("'start' to be a synchronous");
   });
 });

@@ -18,8 +18,10 @@ export type {
   QuorumCalls,
   Tables,
   Testable,
+  VolatileWriteContext,
   Waiting,
 } from './core/definition.ts';
+export { OutcomeUnknown } from './core/errors.ts';
 export type {
   ArgumentsOf,
   Defined,

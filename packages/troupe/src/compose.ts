@@ -21,6 +21,7 @@ export {
   type MemberVersionStatus,
   type None,
   type OneWayCalls,
+  OutcomeUnknown,
   type PartCalls,
   type PartOptions,
   type PayloadOf,
@@ -45,6 +46,7 @@ export {
   type Upgradable,
   type UpgradeOptions,
   type VersionStatus,
+  type VolatileWriteContext,
   type Waiting,
 } from '@troupe/compose/service';
 // A table's service has the types of its engine.

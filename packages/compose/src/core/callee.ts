@@ -6,7 +6,7 @@
 import { assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { copyValue, drawNonce } from '@troupe/protocol/internal';
 import { checksumOfResults, reportDifference, reportEdit } from './checksums.ts';
-import type { Group } from './definition.ts';
+import type { CallContext, Group } from './definition.ts';
 import { findTests } from './execution.ts';
 import { type AnyTable, FORMAT, guarded, has, mustHaveFormat, run, runWrite } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
@@ -14,9 +14,10 @@ import { firstRequestIdOf } from './parts.ts';
 import { ReactingCalls, reportKeptReplies } from './reactions.ts';
 import { evaluate, hold } from './rounds.ts';
 import { keepSession, sessionOf } from './sessions.ts';
-import type { Answer, Call, Calls, LogRecord, Round, Step, Stored } from './state.ts';
+import type { Answer, Call, Calls, LogRecord, Round, Session, Step, Stored } from './state.ts';
 import { decode, encode } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
+import { runVolatileWrite } from './volatile.ts';
 
 /** While this many messages wait for the disk, further calls are dropped. Their callers retransmit them. */
 const HELD_MAX = 16_384;
@@ -41,47 +42,74 @@ export function beginIncarnation(step: Step): void {
   write(step, state.records === 0 ? initialStore({ self, nodes }, data) : null);
 }
 
+/** What the calls of one message have in common, and what their writes have produced. */
+interface Batch {
+  readonly context: CallContext;
+  readonly session: Session;
+  /** The caller's session of volatile writes, in a protocol with `volatile`. */
+  readonly unstored: Session | undefined;
+  readonly written: Call[];
+  readonly replies: HandlerReply[];
+  /** The results of the conditions that the writes have made true. */
+  met: Answer[] | undefined;
+}
+
 export function onCalls(step: Step, from: NodeId, message: Calls): void {
   const { incarnation, oldest, calls } = message;
   const { state, program, out } = step;
-  const { open, writing, self, nodes } = state;
+  const { open, writing, self, nodes, volatile } = state;
   if (Math.max(open.writes.length, open.held.length, writing?.held.length ?? 0) >= HELD_MAX)
     return out.ignore('a call while the disk is behind');
   const session = sessionOf(state.sessions, from, incarnation);
-  if (session.incarnation > incarnation) return out.ignore('a call of an earlier incarnation');
+  const unstored = volatile && sessionOf(volatile.sessions, from, incarnation);
+  if (Math.max(session.incarnation, unstored?.incarnation ?? 0) > incarnation)
+    return out.ignore('a call of an earlier incarnation');
   const context = { self, nodes: [...nodes], from };
-  const written: Call[] = [];
-  const replies: HandlerReply[] = [];
+  const batch: Batch = { context, session, unstored, written: [], replies: [], met: undefined };
   const answers: Answer[] = [];
   let reacting: ReactingCalls | undefined;
-  let met: Answer[] | undefined;
   for (const call of calls) {
     const { sequence, handler } = call;
-    if (sequence < session.oldest) continue;
+    const known = unstored !== undefined && has(program.volatileWrites, handler) ? unstored : session;
+    if (sequence < known.oldest) continue;
     const reacts = program.upon !== undefined && has(program.upon, handler);
-    if (reacts && !(reacting ??= new ReactingCalls(step, from, message)).admits(call, session, answers)) continue;
-    let reply = has(program.writes, handler)
-      ? session.replies.get(sequence)
-      : run(program.handlers, state, call, context);
-    if (reply === undefined) {
-      reply = runWrite(program.writes, state, call, context, replies);
-      session.replies.set(sequence, reply);
-      written.push(call);
-      if (state.conditions !== undefined) testConditions(step, state.conditions, (met ??= []));
-    }
+    if (reacts && !(reacting ??= new ReactingCalls(step, from, message)).admits(call, known, answers)) continue;
+    const reply = replyTo(step, call, known, batch);
     if (reacts && 'value' in reply) reacting?.add(call, reply.value);
     else if (call.isOneWay)
       reportUnawaited(step, `handler ${has(program.handlers, handler) ? handler : 'unknown'}`, reply);
     else answers.push({ sequence, reply });
   }
+  const { written, replies, met } = batch;
   if (written.length > 0) {
     keepSession(state.sessions, from, session, oldest);
     open.writes.push({ from, incarnation, oldest, calls: written, results: checksumOfResults(replies) });
   }
+  if (volatile !== undefined && unstored?.replies.size) keepSession(volatile.sessions, from, unstored, oldest);
   if (answers.length > 0) hold(step, from, incarnation, answers);
   if (met?.length) hold(step, self, state.incarnation, met);
   reacting?.finish();
   if (state.reactions !== undefined) reportKeptReplies(step, from);
+}
+
+/** Runs a handler, unless it is a write whose reply is in `known`. */
+function replyTo(step: Step, call: Call, known: Session, batch: Batch): HandlerReply {
+  const { state, program } = step;
+  const { volatile } = state;
+  const { context } = batch;
+  const isVolatile = known === batch.unstored;
+  if (!isVolatile && !has(program.writes, call.handler))
+    return run(program.handlers, state, call, volatile ? { ...context, volatile: volatile.data } : context);
+  let reply = known.replies.get(call.sequence);
+  if (reply !== undefined) return reply;
+  if (isVolatile) reply = runVolatileWrite(step, call, context);
+  else {
+    reply = runWrite(program.writes, state, call, context, batch.replies);
+    batch.written.push(call);
+  }
+  known.replies.set(call.sequence, reply);
+  if (state.conditions !== undefined) testConditions(step, state.conditions, (batch.met ??= []));
+  return reply;
 }
 
 /** Adds the results of the conditions that now hold to `met`. Their timeouts do not include the wait for the disk. */

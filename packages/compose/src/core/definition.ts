@@ -16,6 +16,12 @@ export interface CallContext extends Group {
   readonly from: NodeId;
 }
 
+/** The third argument of a handler in `volatileWrites`. */
+export interface VolatileWriteContext<State> extends CallContext {
+  /** The stored state, which the handler must not change. */
+  readonly state: State;
+}
+
 /** Work that a generator waits for with `yield*`. It is also the return type of a generator that others call. */
 export type Waiting<Result> = Generator<unknown, Result, unknown>;
 
@@ -121,7 +127,7 @@ export interface ProtocolContext<Handlers> extends Group {
 }
 
 /** The first argument of a protocol's generators. */
-export interface GeneratorContext<Handlers, State = unknown> extends ProtocolContext<Handlers> {
+export interface GeneratorContext<Handlers, State = unknown, Memory = never> extends ProtocolContext<Handlers> {
   /**
    * Sends a call without waiting, and retransmits it until each member has answered or this member crashes. It needs no
    * `yield*`, and continues after the generator has ended.
@@ -130,9 +136,10 @@ export interface GeneratorContext<Handlers, State = unknown> extends ProtocolCon
   /**
    * Waits until a function of this member's state returns a truthy value, and returns a copy of that value. The function
    * runs now and after each write, and must not change the state. The wait ends once the writes that it saw are durable.
+   * In a protocol with `volatile`, the function also receives that state.
    */
   readonly until: <Result>(
-    condition: (state: State) => Result,
+    condition: (state: State, ...volatile: [Memory] extends [never] ? [] : [Memory]) => Result,
     options?: MemberCallOptions,
   ) => Waiting<Exclude<Result, false | null | undefined>>;
   /** Runs calls or generators together, and returns all results. If one throws, the others end as in a crash. */
@@ -155,14 +162,22 @@ export type Testable<On> = {
 };
 
 /** @internal The exact types of the `definition` that `protocol` returns. */
-export interface Tables<Uses, Reads, Writes, On> {
+export interface Tables<Uses, Reads, Writes, On, VolatileWrites = None, Reactions = None> {
   uses: Uses;
   reads: Reads;
   writes: Writes;
+  volatileWrites?: VolatileWrites;
+  upon?: Reactions;
   // biome-ignore lint/suspicious/noExplicitAny: a variant that spreads this definition has another context.
   start?: (context: any) => Waiting<unknown> | undefined;
   on: Testable<On>;
-  timers?: Record<string, ProtocolTimer<Reads & Writes, Uses>>;
+  timers?: Record<
+    string,
+    ProtocolTimer<
+      Reads & Writes & VolatileWrites & UponOnly<Reactions, keyof (Reads & Writes & VolatileWrites & Uses)>,
+      Uses
+    >
+  >;
 }
 
 /** A generator that every member runs periodically. */
@@ -180,7 +195,19 @@ type InputOf<Name, Handlers, Uses> = Name extends keyof Handlers
     ? Uses[Name] extends { step(state: never, event: never, out: Effects<infer S>): void }
       ? S['Indication']
       : never
-    : never;
+    : Declared;
+// biome-ignore lint/suspicious/noExplicitAny: a handler that only `upon` has declares its own payload and result.
+type Declared = any;
+/** @internal The handlers that only `upon` has, within `upon`. Their types cannot be inferred from themselves. */
+type Untyped<Names extends string> = { [Name in Names]: (context: never, payload: Declared) => Waiting<Declared> };
+/** @internal The handlers that only `upon` has. */
+type UponOnly<Reactions, Others> = { [Name in Exclude<keyof Reactions, Others>]: Reactions[Name] };
+/** @internal An indication has no caller. */
+type CallOf<Name, Handlers, Uses> = Name extends keyof Handlers
+  ? HandledCall<AnswerOf<Name, Handlers>>
+  : Name extends keyof Uses
+    ? undefined
+    : HandledCall<undefined>;
 /** @internal */
 type AnswerOf<Name, Handlers> = Name extends keyof Handlers ? ResultOf<Handlers[Name]> : unknown;
 /** @internal A function that has nothing to wait for need not be a generator. */
@@ -195,9 +222,9 @@ export interface HandledCall<Result> {
 }
 
 /** @internal The context of the generators in a definition. It has `indicate` only if the definition has `indicates`. */
-type ContextOf<Handlers, State, Indicates> = [Indicates] extends [undefined]
-  ? GeneratorContext<Handlers, State>
-  : GeneratorContext<Handlers, State> & {
+type ContextOf<Handlers, State, Indicates, Memory> = [Indicates] extends [undefined]
+  ? GeneratorContext<Handlers, State, Memory>
+  : GeneratorContext<Handlers, State, Memory> & {
       /** Notifies the user of this protocol at this member. It needs no `yield*`, and a crash can lose the indication. */
       readonly indicate: (...values: Indicates extends (...values: infer Values) => unknown ? Values : never) => void;
     };
@@ -211,6 +238,9 @@ export interface ProtocolDefinition<
   Uses = None,
   Upon extends string = never,
   Indicates = never,
+  Memory = never,
+  VolatileWrites = None,
+  Reactions = unknown,
 > {
   /** The name in traces and reports. @default 'protocol' */
   readonly name?: string;
@@ -226,34 +256,65 @@ export interface ProtocolDefinition<
   readonly indicates?: Indicates & ((...values: never[]) => unknown);
   /** Returns a new member's state, as plain data. A protocol without `reads` and `writes` can omit it. */
   readonly init: (group: Group) => State;
-  /** Handlers that members call, and that do not change the state. */
-  readonly reads?: Reads & HandlerTable<NoInfer<State>, [CallContext]>;
+  /** Returns the state that is not stored, as plain data. It runs at each start of a member. */
+  readonly volatile?: (group: Group) => Memory;
+  /** Handlers that members call, and that change no state. With `volatile`, their third argument has that state. */
+  readonly reads?: Reads &
+    HandlerTable<
+      NoInfer<State>,
+      [NoInfer<[Memory] extends [never] ? CallContext : CallContext & { readonly volatile: Memory }>]
+    >;
   /** Handlers that members call to change the state. They run again to recover it, so they must be deterministic. */
   readonly writes?: Writes & HandlerTable<NoInfer<State>, [CallContext]>;
+  /** Handlers that members call to change the volatile state. They write nothing to disk, and can run again after a crash. */
+  readonly volatileWrites?: VolatileWrites & HandlerTable<NoInfer<Memory>, [VolatileWriteContext<NoInfer<State>>]>;
   /**
    * Generators that react to a call or to an indication, by the name of the handler or of the part.
    *
    * One that is named after a handler starts when the handler has returned and its write is durable. The call is answered
    * when the generator ends: with its result, or with the handler's if that is undefined. After a crash it runs again if
    * the caller still waits. Its waits throw TROUPE_PROTOCOL_TIMEOUT 10,000 ticks after the caller has stopped waiting.
+   *
+   * Any other name defines a handler that only runs its generator. Other generators in `upon` see it without its types.
    */
-  readonly upon?: {
+  readonly upon?: Reactions & {
     readonly [Name in Upon]: (
-      context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
-      payload: NoInfer<InputOf<Name, Reads & Writes, Uses>>,
-      call: NoInfer<Name extends keyof (Reads & Writes) ? HandledCall<AnswerOf<Name, Reads & Writes>> : undefined>,
-    ) => NoInfer<MaybeWaiting<AnswerOf<Name, Reads & Writes>>>;
+      context: ContextOf<
+        Reads &
+          Writes &
+          VolatileWrites &
+          Untyped<Exclude<NoInfer<Upon>, keyof (Reads & Writes & VolatileWrites & Uses)>>,
+        NoInfer<State>,
+        NoInfer<Indicates>,
+        NoInfer<Memory>
+      > &
+        PartCalls<NoInfer<Uses>>,
+      payload: NoInfer<InputOf<Name, Reads & Writes & VolatileWrites, Uses>>,
+      call: NoInfer<CallOf<Name, Reads & Writes & VolatileWrites, Uses>>,
+    ) => NoInfer<MaybeWaiting<AnswerOf<Name, Reads & Writes & VolatileWrites>>>;
   };
   /** Runs at each start of a member, including the first. Other generators begin when it first waits. */
   readonly start?: (
-    context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
+    context: ContextOf<
+      Reads & Writes & VolatileWrites & UponOnly<Reactions, keyof (Reads & Writes & VolatileWrites & Uses)>,
+      NoInfer<State>,
+      NoInfer<Indicates>,
+      NoInfer<Memory>
+    > &
+      PartCalls<NoInfer<Uses>>,
   ) => MaybeWaiting<unknown>;
   /** Generators that answer clients. They must be deterministic, and a crash ends them. */
   readonly on: On &
     Record<
       string,
       (
-        context: ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>> & PartCalls<NoInfer<Uses>>,
+        context: ContextOf<
+          Reads & Writes & VolatileWrites & UponOnly<Reactions, keyof (Reads & Writes & VolatileWrites & Uses)>,
+          NoInfer<State>,
+          NoInfer<Indicates>,
+          NoInfer<Memory>
+        > &
+          PartCalls<NoInfer<Uses>>,
         // biome-ignore lint/suspicious/noExplicitAny: each handler declares its own payload.
         payload: any,
       ) => Waiting<unknown>
@@ -261,7 +322,16 @@ export interface ProtocolDefinition<
   /** Periodic work, by name. */
   readonly timers?: Record<
     string,
-    ProtocolTimer<Reads & Writes, NoInfer<Uses>, ContextOf<Reads & Writes, NoInfer<State>, NoInfer<Indicates>>>
+    ProtocolTimer<
+      Reads & Writes,
+      NoInfer<Uses>,
+      ContextOf<
+        Reads & Writes & VolatileWrites & UponOnly<Reactions, keyof (Reads & Writes & VolatileWrites & Uses)>,
+        NoInfer<State>,
+        NoInfer<Indicates>,
+        NoInfer<Memory>
+      >
+    >
   >;
   /**
    * Returns the state of a member that has lost its store, from the states of all others. It must keep every promise

@@ -231,10 +231,14 @@ export const nameOf = ({ part, handler }: Wait): string => (part === undefined ?
 const promisesNoEffect = (reply: HandlerReply | null): boolean =>
   reply !== null && 'error' in reply && (reply.error.kind === 'invalid' || reply.error.kind === 'overloaded');
 
-export function mayHaveWritten({ writes, upon = {}, parts }: Program, { input, reply }: Action): boolean {
+export function mayHaveWritten(
+  { writes, volatileWrites, upon = {}, parts }: Program,
+  { input, reply }: Action,
+): boolean {
   if (!('handler' in input)) return input[0] === 'tell' || input[0] === 'send' || input[0] === 'indicate';
   const { handler, part, kind } = input;
-  if (part === undefined) return kind !== 'until' && (has(writes, handler) || has(upon, handler));
+  if (part === undefined)
+    return kind !== 'until' && [writes, volatileWrites, upon].some((table) => has(table, handler));
   const { definition } = parts[part] as Part;
   return !definition || (has(definition.on, handler) && !promisesNoEffect(reply && partReply(reply)));
 }

@@ -34,14 +34,17 @@ import { isMessage, pagesOf } from './messages.ts';
 import { ABANDON, checkParts, routeToPart, stepPart } from './parts.ts';
 import type { Call, Calls, Held, Member, MemberState, Part, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
+import { ensureVolatile } from './volatile.ts';
 
 const FIELDS = {
   name: 'string',
   uses: 'object',
   indicates: 'function',
   init: 'function',
+  volatile: 'function',
   reads: 'object',
   writes: 'object',
+  volatileWrites: 'object',
   upon: 'object',
   start: 'function',
   on: 'object',
@@ -57,6 +60,7 @@ type WithOptionalInit<Definition extends { init: unknown }> = Omit<Definition, '
   Partial<Pick<Definition, 'init'>>;
 
 const noState = (): object => ({});
+const noResult = (): void => {};
 
 /** The key of the program on a core's `step`, which the core keeps when it is spread, unless it is wrapped. */
 const PROGRAM = Symbol('program');
@@ -93,11 +97,20 @@ export function protocol<
   Uses = None,
   Upon extends string = never,
   Indicates = never,
+  Memory = never,
+  VolatileWrites = None,
+  Reactions = None,
 >(
-  given: WithOptionalInit<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates>>,
-): Core<Protocol<State, Testable<On>, PartOptions<Uses>, ResultOf<Indicates>>> &
-  Defined<ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates>, Tables<Uses, Reads, Writes, On>> {
-  const isStateless = isObject(given) && (given.init ?? given.reads ?? given.writes) === undefined;
+  given: WithOptionalInit<
+    ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates, Memory, VolatileWrites, Reactions>
+  >,
+): Core<Protocol<State, Testable<On>, PartOptions<Uses>, ResultOf<Indicates>, Memory>> &
+  Defined<
+    ProtocolDefinition<State, Reads, Writes, On, Uses, Upon, Indicates, Memory, VolatileWrites, Reactions>,
+    Tables<Uses, Reads, Writes, On, VolatileWrites, Reactions>
+  > {
+  const isStateless =
+    isObject(given) && (given.init ?? given.writes ?? (given.volatile ? undefined : given.reads)) === undefined;
   const definition = (isStateless ? { ...given, init: noState } : given) as unknown as ProtocolDefinition<
     State,
     Reads,
@@ -108,7 +121,13 @@ export function protocol<
   const { name = 'protocol', uses = {}, init, reads = {}, writes = {}, upon, start, on, timers = {} } = definition;
   const { rebuild = Object.is(init, noState) && Object.keys(writes).length === 0 ? noState : undefined } = definition;
   const parts = checkParts(uses as Program['parts']);
-  checkHandlers([reads, writes], false);
+  const { volatile, volatileWrites = {} } = definition;
+  mustBe(
+    volatile !== undefined || definition.volatileWrites === undefined,
+    "a protocol with 'volatileWrites' to have 'volatile'",
+    volatile,
+  );
+  checkHandlers([reads, writes, volatileWrites], false);
   checkHandlers([on], true);
   for (const [key, timer] of Object.entries(timers)) {
     mustBe(
@@ -119,11 +138,23 @@ export function protocol<
     checkHandlers([{ [`timers.${key}.run`]: timer.run }], true);
   }
   const code = checksumOf(`${Object.entries(writes)}`);
-  const handlers = { ...reads, ...writes };
+  const handlers: Record<string, unknown> = { ...reads, ...writes, ...volatileWrites };
+  for (const name of Object.keys(upon ?? {})) if (!has(parts, name) && !has(handlers, name)) handlers[name] = noResult;
   const [hosts, stopping] = [new WeakMap(), new WeakSet()];
   const generators = { upon, start, on, timers };
   const { indicates } = definition;
-  const program = { parts, writes, code, handlers, ...generators, indicates, hosts, stopping } as unknown as Program;
+  const program = {
+    parts,
+    writes,
+    code,
+    volatile,
+    volatileWrites,
+    handlers,
+    ...generators,
+    indicates,
+    hosts,
+    stopping,
+  } as unknown as Program;
   checkReactions(program);
   const core: OwnCore = {
     name,
@@ -136,6 +167,7 @@ export function protocol<
     fold: (durable, record) => fold(program.writes, durable, record),
     step(state, event, out) {
       const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [], deferred: undefined };
+      ensureVolatile(step);
       if (state.parts === undefined || !routeToPart(step, event)) dispatch(step, event);
       flush(step);
     },

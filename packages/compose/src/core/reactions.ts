@@ -82,7 +82,8 @@ export function answerReaction({ state, program, answers }: Step, cause: CallCau
   if (replies === undefined) return false;
   // The caller may only have been cut off. Its retransmission starts the generator again.
   if (cause.hasExpired && 'error' in outcome) return !replies.delete(call.sequence);
-  const reply = has(program.writes, call.handler) ? afterWrite(outcome) : outcome;
+  const reply =
+    has(program.writes, call.handler) || has(program.volatileWrites, call.handler) ? afterWrite(outcome) : outcome;
   replies.set(call.sequence, reply);
   answers.push({ to: from, message: { kind: 'answers', incarnation, answers: [{ sequence: call.sequence, reply }] } });
   return true;
@@ -91,7 +92,11 @@ export function answerReaction({ state, program, answers }: Step, cause: CallCau
 /** A caller releases replies only up to its oldest unanswered call, and only the caller can give that call up. */
 export function reportKeptReplies({ state, out }: Step, from: NodeId): void {
   const reactions = state.reactions?.get(from);
-  const kept = Math.max(reactions?.replies.size ?? 0, state.sessions.get(from)?.replies.size ?? 0);
+  const kept = Math.max(
+    reactions?.replies.size ?? 0,
+    state.sessions.get(from)?.replies.size ?? 0,
+    state.volatile?.sessions.get(from)?.replies.size ?? 0,
+  );
   const topic = `replies to ${from}`;
   if (kept <= KEPT_REPLIES_MAX) {
     if (state.failing.delete(topic)) reportProblem(out, topic);

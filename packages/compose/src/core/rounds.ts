@@ -55,11 +55,17 @@ export function cancelRound(step: Step, task: Task, sequence: number | null | un
 }
 
 /** Returns the result of a condition, or undefined while it does not hold. */
-export function evaluate({ state: { data }, out }: Step, tests: WaitTests | undefined): HandlerReply | undefined {
+export function evaluate(
+  { state: { data, volatile }, out }: Step,
+  tests: WaitTests | undefined,
+): HandlerReply | undefined {
   try {
-    const before = out.buggify('protocol: check that a condition changes nothing') ? encode(data, 'state') : undefined;
-    const value = (tests as Required<WaitTests>).condition(data);
-    const isUnchanged = before === undefined || before.join() === encode(data, 'state').join();
+    const states: [unknown, unknown?] = volatile === undefined ? [data] : [data, volatile.data];
+    const before = out.buggify('protocol: check that a condition changes nothing')
+      ? encode(states, 'state')
+      : undefined;
+    const value = (tests as Required<WaitTests>).condition(...states);
+    const isUnchanged = before === undefined || before.join() === encode(states, 'state').join();
     mustBe(isUnchanged, 'the condition of until to leave the state as it is. Change it in writes', 'a change');
     return value ? { value: copy(value) } : undefined;
   } catch (error) {
