@@ -1,6 +1,7 @@
 /**
- * Checks what a handle promises. A command is applied at most once, and never after an error that reports no effect. A
- * linearizable read settles the unknown outcomes before it. Without faults, every call succeeds without a pause.
+ * Checks what a handle promises. A command is applied at most once, in the order of the calls, and never after an error
+ * that reports no effect. A linearizable read settles the unknown outcomes before it. Without faults, every
+ * call succeeds without a pause.
  */
 import type { TroupeError } from '@troupe/protocol';
 import { answerOf, Proposer, Reader } from '@troupe/replication';
@@ -26,6 +27,8 @@ interface Call {
 const ENVELOPE_BYTES = 64;
 const WITH_EFFECT = ['ok', 'resultMalformed'];
 
+const idOf = (input: unknown): number => Number.parseInt(Array.isArray(input) ? input[0] : input, 10);
+
 export class SessionEpisode {
   readonly #run: Run;
   readonly #server: SessionServer;
@@ -33,7 +36,10 @@ export class SessionEpisode {
   readonly #readers: Reader<Request, never[]>[];
   readonly #dropsIdleSession: boolean;
   readonly #calls = new Map<number, Call>();
+  /** Whether a process of release 0.8 joins and leaves. Commands may then overtake each other. */
+  readonly #hasOlderRelease: boolean;
   #pending = 0;
+  #lastApplied = -1;
 
   constructor(run: Run) {
     this.#run = run;
@@ -41,6 +47,9 @@ export class SessionEpisode {
       apply: (_state, command) => {
         const call = this.#callOf(command);
         run.expect(`whether a command (${call.outcome}) is applied again or too late`, !!call.isFinal, false);
+        const isLate = idOf(command) < this.#lastApplied && !this.#hasOlderRelease;
+        run.expect('whether a command is applied after a later one', isLate, false);
+        this.#lastApplied = Math.max(this.#lastApplied, idOf(command));
         call.isApplied = call.isFinal = true;
         return call.result;
       },
@@ -52,6 +61,8 @@ export class SessionEpisode {
       },
     });
     const { group, commandBytesMax } = this.#server;
+    this.#hasOlderRelease = run.deal('older release', [false, false, true]);
+    if (this.#hasOlderRelease) group.readsTrailers = () => !run.oneIn(3, 'older process');
     const dropsIdleSession = (this.#dropsIdleSession = run.deal('drops idle session', [false, true]));
     this.#proposer = new Proposer(
       group,
@@ -77,7 +88,7 @@ export class SessionEpisode {
   }
 
   #callOf(input: unknown): Call {
-    const call = this.#calls.get(Number.parseInt(Array.isArray(input) ? input[0] : input, 10)) as Call;
+    const call = this.#calls.get(idOf(input)) as Call;
     this.#run.expect('the input of the machine', input, call.input);
     return call;
   }

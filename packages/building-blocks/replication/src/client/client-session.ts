@@ -3,6 +3,8 @@ export class ClientSession {
   readonly id: number;
   /** The replicas have dropped the session, so they reject all its commands. */
   isExpired = false;
+  /** A command below this number may have been sent without a trailer, and overtaken. It must not be rejected for that. */
+  unorderedBelow = 0;
   private next = 0;
   private below = 0;
   private readonly ended = new Set<number>();
@@ -18,6 +20,13 @@ export class ClientSession {
 
   take(): number {
     return this.next++;
+  }
+
+  /** Returns the number after that of the last earlier command that has not completed, or else `answeredBelow`. */
+  awaitedBelow(sequence: number): number {
+    let below = sequence;
+    while (this.ended.size > 0 && this.ended.has(below - 1)) below--;
+    return below;
   }
 
   /** Marks a command as answered or abandoned. It is never sent again. */

@@ -1,4 +1,4 @@
-/** Proposes commands within a client session, so that each is applied once however often it is resent. */
+/** Proposes commands within a client session, so that they are applied once and in order, however often they are resent. */
 
 import { threshold } from '@troupe/protocol/internal';
 import type { Cancel } from '@troupe/service-kit';
@@ -145,7 +145,8 @@ export class Proposer<Request, Reply> {
   /** Returns whether a session is open. If not, starts to open one. */
   private ensureSession(): boolean {
     if (this.session !== undefined) return true;
-    if (this.isOpening || this.isClosed) return false;
+    // Commands in flight may yet return from the expired session, and must be the first in the next one.
+    if (this.isOpening || this.isClosed || this.commands.isSending) return false;
     this.isOpening = true;
     // If a retry opens two sessions, the unused one expires.
     this.sendControl({ kind: 'open-session' }, undefined, (result) => {
@@ -202,12 +203,14 @@ export class Proposer<Request, Reply> {
     this.control.submit(command, ENVELOPE_BYTES, options, done as (result: unknown) => void, () => done(undefined));
   }
 
-  /** Encodes commands into blocks. There is more than one only if they are large or belong to different sessions. */
+  /** Encodes commands into blocks. There is more than one only if they are large, or do not follow each other in one session. */
   private blocksOf(items: readonly PendingCall[]): ProposedEntry[] {
     const { blocks } = this;
     const entries: ProposedEntry[] = [];
     let session: ClientSession | undefined;
     let answeredBelow = 0;
+    let next = 0;
+    let isOrdered = false;
     const endBlock = (): void => {
       if (!blocks.isEmpty) {
         const data = blocks.taken();
@@ -217,16 +220,22 @@ export class Proposer<Request, Reply> {
     };
     for (const item of items) {
       const itemSession = this.assignSequence(item);
+      const { sequence } = item;
+      if (sequence !== next && itemSession.awaitedBelow(sequence) > next) endBlock();
+      next = sequence + 1;
       for (let isHandled = false; !isHandled;) {
         if (session !== itemSession) {
           endBlock();
           answeredBelow = itemSession.answeredBelow;
-          blocks.begin(itemSession.id, answeredBelow);
+          isOrdered = sequence >= itemSession.unorderedBelow && this.group.readsTrailers();
+          const awaited = isOrdered ? itemSession.awaitedBelow(sequence) - answeredBelow : undefined;
+          blocks.begin(itemSession.id, answeredBelow, awaited);
           session = itemSession;
         }
-        isHandled = this.addToBlock(item, item.sequence - answeredBelow);
+        isHandled = this.addToBlock(item, sequence - answeredBelow);
         if (!isHandled) endBlock();
       }
+      if (!isOrdered) itemSession.unorderedBelow = Math.max(itemSession.unorderedBelow, next);
     }
     endBlock();
     return entries;
@@ -249,7 +258,7 @@ export class Proposer<Request, Reply> {
 
   /** A command gets its sequence number when it is first sent, and keeps it while any attempt may have been applied. */
   private assignSequence(item: PendingCall): ClientSession {
-    if (item.session === undefined) {
+    if (item.session === undefined || (item.session.isExpired && !item.isUnsure)) {
       item.session = this.session as ClientSession;
       item.sequence = item.session.take();
     }

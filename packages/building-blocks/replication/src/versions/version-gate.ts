@@ -16,7 +16,7 @@ export class VersionGate {
   readonly #versions: Versions;
   readonly #survey: VersionSurvey;
   #isOpen: boolean;
-  /** The calls that wait for a survey. Later calls wait behind them, because PBFT keeps the order of a handle's calls. */
+  /** The calls that wait for a survey. Later calls wait behind them, because a handle's commands keep their order. */
   #held = 0;
   #learning: Promise<Reports> | undefined;
 

@@ -23,6 +23,8 @@ const SLOTS_MIN = 16;
 export class Replies<Reply extends object> {
   /** All results below this sequence number have been acknowledged. */
   answeredBelow = 0;
+  /** The sequence number after the highest that has a result or has been acknowledged. */
+  next = 0;
   /** Indexed by sequence number modulo the length, which is a power of two. */
   private slots: (Reply | undefined)[] = emptySlots<Reply>(SLOTS_MIN);
 
@@ -36,6 +38,7 @@ export class Replies<Reply extends object> {
   set(sequence: number, reply: Reply): void {
     const distance = sequence - this.answeredBelow;
     if (distance >= this.slots.length) this.grow(distance + 1);
+    if (sequence >= this.next) this.next = sequence + 1;
     this.slots[sequence & (this.slots.length - 1)] = reply;
   }
 
@@ -43,6 +46,7 @@ export class Replies<Reply extends object> {
     const { answeredBelow, slots } = this;
     if (below <= answeredBelow) return;
     this.answeredBelow = below;
+    if (below > this.next) this.next = below;
     // A new array is cheaper than clearing this one, because the collector tracks each young object stored in an old
     // one.
     if (below - answeredBelow >= slots.length) this.slots = emptySlots<Reply>(slots.length);

@@ -46,6 +46,7 @@ export type SessionRefusal =
   | 'session-expired'
   /** A duplicate of a command whose result the client has already acknowledged. */
   | 'answered-before'
+  /** The command was not applied. Send it again when earlier commands have been answered. */
   | 'too-many-unanswered'
   | 'malformed-command'
   /** The command was applied, but its result is not plain data and cannot be kept. */
@@ -83,12 +84,16 @@ export interface SessionMachine<State, Command, Query, Result, Answer>
   /**
    * Returns a function that applies several commands of one session, each as `apply` would a `session-command`. The
    * session is looked up only once.
+   *
+   * @param awaitedBelow keeps the commands in order. They are rejected until the session has reached this sequence number.
+   * The client has given up on the numbers that they skip from there, and a late copy of such a command is rejected.
    */
   commandsOf(
     state: Sessions<State, Result>,
     session: number,
     answeredBelow: number,
     at: Applying,
+    awaitedBelow?: number,
   ): (sequence: number, command: Command) => SessionResult<Result>;
 }
 
@@ -144,12 +149,13 @@ export function sessionMachine<State, Command, Query, Result, Answer>(
         }
       }
     },
-    commandsOf(state, id, answeredBelow, at) {
+    commandsOf(state, id, answeredBelow, at, awaitedBelow) {
       passTime(state, at.time);
       if (!isNatural(id) || !isNatural(answeredBelow)) return () => refused('malformed-command');
       const session = enter(state.sessions, id, answeredBelow, at.time);
+      const from = firstInOrder(session, awaitedBelow);
       return (sequence, command) =>
-        isNatural(sequence) ? applyOnce(state, session, sequence, command, at) : refused('malformed-command');
+        isNatural(sequence) ? applyOnce(state, session, sequence, command, at, from) : refused('malformed-command');
     },
     query: (state, query) => notAwaited(machine.query(state.inner, query)),
     ...sessionSnapshots<State, Result>(machine, () => (mayShare ? immutableResults()?.deduplicator() : undefined)),
@@ -161,19 +167,21 @@ export function sessionMachine<State, Command, Query, Result, Answer>(
     expire(state.sessions, time, lifetimeTicks);
   }
 
+  /** @param from the lowest sequence number that may be applied now */
   function applyOnce(
     state: Sessions<State, Result>,
     session: Session<Result> | undefined,
     sequence: number,
     command: Command,
     at: Applying,
+    from = 0,
   ): SessionResult<Result> {
     if (session === undefined) return refused('session-expired');
     const { replies } = session;
     if (sequence < replies.answeredBelow) return refused('answered-before');
     const known = replies.get(sequence);
     if (known !== undefined) return known;
-    if (sequence - replies.answeredBelow >= repliesMax) return refused('too-many-unanswered');
+    if (sequence < from || sequence - replies.answeredBelow >= repliesMax) return refused('too-many-unanswered');
     const result = applyInner(state.inner, command, at);
     const reply = replyWith(result);
     replies.set(sequence, reply);
@@ -187,6 +195,12 @@ export function sessionMachine<State, Command, Query, Result, Answer>(
     // A stored value may be nested too deeply to be part of a result.
     return plainSize(result) === null ? MALFORMED_RESULT : { kind: 'done', result };
   }
+}
+
+function firstInOrder(session: Session<unknown> | undefined, awaitedBelow: number | undefined): number {
+  if (session === undefined || awaitedBelow === undefined) return 0;
+  const { next } = session.replies;
+  return next >= awaitedBelow ? next : Number.POSITIVE_INFINITY;
 }
 
 /** Copies a result. It may refer to state that changes later, and a retry must get the original result. */
