@@ -16,8 +16,8 @@ import { savina } from './troupe.savina.ts';
 import { tasks } from './troupe.tasks.ts';
 import { threads } from './troupe.threads.ts';
 
-const VERSION = '0.7.0';
-const COMMIT = '01bdd1b4';
+const VERSION = '0.8.0';
+const COMMIT = 'c74be584';
 /** Inside this workspace, so that the release finds its third-party dependencies. */
 const ROOT = join(import.meta.dirname, '../../dist/releases', COMMIT);
 
@@ -55,7 +55,6 @@ function releaseRoot(): string {
   rmSync(ROOT, { recursive: true, force: true });
   using release = extract(COMMIT, 'package.json', 'tsconfig.json', 'packages', 'scripts');
   cpSync(release.path, ROOT, { recursive: true });
-  useRecommendedDefaults();
   mkdirSync(join(ROOT, 'node_modules/@troupe'), { recursive: true });
   for (const manifest of globSync(join(ROOT, 'packages/{*,*/*}/package.json'))) {
     const { name } = JSON.parse(readFileSync(manifest, 'utf8')) as { name: string };
@@ -63,16 +62,6 @@ function releaseRoot(): string {
   }
   writeFileSync(marker, '');
   return ROOT;
-}
-
-/** The release needs `defaults: 'recommended'` to behave as `troupe` does, and the benchmarks pass no such option. */
-function useRecommendedDefaults(): void {
-  const file = join(ROOT, 'packages/runtime/threads/src/system/create-system.ts');
-  const source = readFileSync(file, 'utf8');
-  writeFileSync(
-    file,
-    source.replace('  checkOptions(options);', "  options = { defaults: 'recommended', ...options };\n$&"),
-  );
 }
 
 /** Selects workloads of the subject `troupe`. */

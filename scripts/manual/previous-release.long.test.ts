@@ -16,16 +16,7 @@ const pathsOf = (pattern: string, exclude: string[] = []): string[] =>
   release === undefined ? [] : globSync(pattern, { cwd: release.path, exclude }).sort();
 
 /** The upgrade steps that the examples need, as a file, a text in it, and its replacement. */
-const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [
-  // This function is internal, and no longer needs the public key.
-  ['examples/consortium/faulty-party.ts', 'transportOf(key, own)', 'transportOf(key)'],
-  // A lease can expire on a slow machine, and `await using` reports that unless the block has unlocked.
-  [
-    'examples/shop/shop.ts',
-    'return await sagas.wait(id);\n      throw error;\n    }',
-    'return await sagas.wait(id);\n      throw error;\n    } finally {\n      await held.unlock().catch(() => {});\n    }',
-  ],
-];
+const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [];
 
 /** Reads a file of the release, and takes its upgrade steps. */
 function read(path: string) {

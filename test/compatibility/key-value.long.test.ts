@@ -52,19 +52,16 @@ it.skipIf(!hasNatsServer() || !hasCommit(PREVIOUS_RELEASE))(
     expect(await call('a', 'leaseAndWatch')).toEqual(onAllEngines(1));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first'));
 
-    const notYet = 'TROUPE_SERVICE_FEATURE_UNAVAILABLE';
-    expect(await call('a', 'replace d')).toEqual([notYet, notYet, 'TROUPE_SERVICE_UNSUPPORTED']);
+    await eventually(async () => {
+      const [replaced] = await Promise.all(processes.map((name) => call(name, 'replace d')));
+      expect(replaced).toEqual(['replaced', 'replaced', 'TROUPE_SERVICE_UNSUPPORTED']);
+    });
 
     await call('d', 'stop');
     running.get('d')?.kill('SIGKILL');
     await start('d', ROOT);
     expect(await call('a', 'transact')).toEqual(onAllEngines(true));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first,x,y'));
-    // The others learn of its release with its next heartbeats.
-    await eventually(async () => {
-      const [replaced] = await Promise.all(processes.map((name) => call(name, 'replace d')));
-      expect(replaced).toEqual(['replaced', 'replaced', 'TROUPE_SERVICE_UNSUPPORTED']);
-    });
     expect(await call('a', 'deleteRange')).toEqual(onAllEngines(2));
     expect(await call('d', 'keys')).toEqual(onAllEngines('first'));
     expect(log).not.toMatch(/deterministic|differs/);

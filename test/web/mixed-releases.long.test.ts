@@ -36,8 +36,6 @@ it.skipIf(!hasCommit(PREVIOUS_RELEASE) || !hasNatsServer())(
         const user = `${home.name} ${round}`;
         let [target, receipts] = [home, 0];
         const { counter } = createClient<typeof gateway>({
-          // The previous client needs it to open a session.
-          defaults: 'recommended',
           url: `http://${other.address}/api`,
           headers: { authorization: user },
           fetch: (request, init) =>

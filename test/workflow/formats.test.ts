@@ -1,19 +1,19 @@
-/** What release 0.7 would misread is stored only when no such process is in the cluster. */
+/** A turn that release 0.7 recorded is replayed as that release ran it. */
 
-import { Run } from '@troupe/workflow/internal';
 import { unpack } from 'msgpackr';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { Execution } from '../../packages/applications/workflow/src/execution/execution.ts';
 import { define, setUp } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 
 it.each([
-  ['alone', 'alone', 4, 'cancelled'],
-  ['beside release 0.7', 'beside release 0.7', 3, 'shipped'],
-  ['beside release 0.7', 'alone', 3, 'shipped'],
-])('a race of a chain that begins %s and ends %s has version %i', async (first, second, version, output) => {
-  const mayUseFormat4 = vi.spyOn(Run.prototype, 'mayUseFormat4', 'get').mockReturnValue(first === 'alone');
-  onTestFinished(() => mayUseFormat4.mockRestore());
+  ['this release', 4, 'cancelled'],
+  ['release 0.7', 3, 'shipped'],
+])('a race of a chain that begins under %s has version %i', async (release, version, output) => {
+  const markWholeRaces = vi.spyOn(Execution.prototype, 'markWholeRaces');
+  onTestFinished(() => markWholeRaces.mockRestore());
+  if (release === 'release 0.7') markWholeRaces.mockReturnValue(false);
   const kit = await setUp(
     define(async (flow) => {
       const order = flow.sleep(1).then(() => flow.sleep(HOUR).then(() => 'shipped'));
@@ -21,7 +21,7 @@ it.each([
     }),
   );
   await kit.begin();
-  mayUseFormat4.mockReturnValue(second === 'alone');
+  markWholeRaces.mockRestore();
   await kit.restart();
   await kit.workflows.send('W', 'r', 'cancel', 'cancelled');
   expect(await kit.result(HOUR)).toBe(output);

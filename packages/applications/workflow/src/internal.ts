@@ -1,6 +1,5 @@
 export { Operations } from './execution/operations.ts';
 export { tryRun } from './preflight.ts';
-export { Run } from './run/run.ts';
 export { WorkflowNode } from './run/workflow-node.ts';
 export { CURRENT_RULES } from './run-rules.ts';
 export { type RunState, STATUSES } from './run-state.ts';

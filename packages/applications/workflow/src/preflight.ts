@@ -60,7 +60,7 @@ export async function tryRun(
   if (state.ending !== undefined) return uncompensated && found('park', uncompensated);
   for (const turn of turns.slice(state.applied))
     if (execution.problem === undefined && execution.end === undefined)
-      await execution.apply(turn, turn.decisions?.at ?? turn.at, true);
+      await execution.apply(turn, turn.decisions?.at ?? turn.at);
   const { problem, end } = execution;
   if (problem !== undefined) return found('park', problem);
   if (end !== undefined && 'error' in end && isUnexpected(end.error)) {

@@ -10,7 +10,7 @@ export interface Capture extends SystemTrace {
   /** The number of events before the last `EVENTS_MAX`. */
   readonly omitted: number;
   /** The nodes that overwrote events before they were read. */
-  readonly incomplete?: readonly string[];
+  readonly incomplete: readonly string[];
 }
 
 type Matcher = (node: string, actor: TracedActor) => boolean;

@@ -34,8 +34,7 @@ export async function recordTrace(system: System, params: Params): Promise<Captu
 
 /** Says how much of the recorded time a capture shows. */
 export function titleOf({ events, omitted, incomplete }: Capture): string {
-  // A process of release 0.7 does not know whether it has lost events.
-  if (incomplete === undefined || incomplete.length > 0) return 'An incomplete recording';
+  if (incomplete.length > 0) return 'An incomplete recording';
   if (omitted === 0) return 'The whole recording';
   return `The last ${Math.max(1, Math.floor((100 * events.length) / (events.length + omitted)))}% of the recording`;
 }

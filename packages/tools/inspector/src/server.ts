@@ -137,7 +137,7 @@ export class InspectorServer {
     const id = randomUUID();
     this.#diagrams.set(id, await drawCapture(capture, lanes));
     for (const old of [...this.#diagrams.keys()].slice(0, -DIAGRAMS_KEPT)) this.#diagrams.delete(old);
-    return { id, title: titleOf(capture), events: capture.events.length, incomplete: capture.incomplete ?? [] };
+    return { id, title: titleOf(capture), events: capture.events.length, incomplete: capture.incomplete };
   }
 }
 

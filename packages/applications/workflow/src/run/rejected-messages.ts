@@ -3,7 +3,6 @@
  * list it if it were set aside in the run. It goes back to the entity that sent it, or else becomes a parked run.
  */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import type { EntityContext } from '@troupe/entity';
 import { decodeOn, kernelOf, tellReliably } from '@troupe/entity/extension';
 import { handlesMessage, hasWaitingMessages, outOfOrder, returnToSender } from '@troupe/entity/internal';
@@ -24,8 +23,8 @@ export async function mustNotOvertake(ctx: EntityContext): Promise<void> {
 }
 
 export function rejectEvent(ctx: EntityContext, error: Error, event: Event): void {
-  if (!canKeep(ctx, error)) return;
-  if (event.sender === undefined) return logDropped(ctx, error);
+  if (!handlesMessage(ctx)) throw error;
+  if (event.sender === undefined) return ctx.log.warn({ err: error }, 'a message to a run was dropped');
   returnToSender(ctx, event.sender, { kind: 'event', payload: event, blocksErase: false }, error);
 }
 
@@ -39,16 +38,15 @@ export async function beginAgain(workflow: string, state: RunState, begin: Begin
   if (parent !== undefined) return answer(ctx, parent, { error: storeError(inUse()) });
   if (sender !== undefined) {
     const error = inUse();
-    if (canKeep(ctx, error)) returnToSender(ctx, sender, { kind: 'begin', payload: begin, blocksErase: true }, error);
-    return;
+    if (!handlesMessage(ctx)) throw error;
+    return returnToSender(ctx, sender, { kind: 'begin', payload: begin, blocksErase: true }, error);
   }
   const kernel = kernelOf(ctx);
   const range = (prefix: string, after?: string) => ctx.items.range({ prefix, after });
   try {
     await mustHaveInput({ workflow, id, input }, { state, range }, (bytes) => decodeOn(kernel, 'workflow', bytes));
   } catch (error) {
-    if (!isTroupeError(error, 'TROUPE_WORKFLOW_ID_CONFLICT')) throw error;
-    if (!canKeep(ctx, error)) return;
+    if (!isTroupeError(error, 'TROUPE_WORKFLOW_ID_CONFLICT') || !handlesMessage(ctx)) throw error;
     const reason = 'exists with another input, so this run got another id. Retry this run to start it, or terminate it';
     const conflict = storeError(idConflict(workflow, id, reason, 'Give each run its own id.'));
     // A repeat of this begin gets the same id.
@@ -56,13 +54,3 @@ export async function beginAgain(workflow: string, state: RunState, begin: Begin
     tellReliably(ctx, copy, 'begin', { input, conflict } satisfies Begin);
   }
 }
-
-/** Returns false if a process of release 0.7 could misread a message that is kept. @throws the error, to a caller */
-function canKeep(ctx: EntityContext, error: Error): boolean {
-  if (!handlesMessage(ctx)) throw error;
-  const isSupported = clusterSupports(kernelOf(ctx), '0.8');
-  if (!isSupported) logDropped(ctx, error);
-  return isSupported;
-}
-
-const logDropped = ({ log }: EntityContext, err: Error): void => log.warn({ err }, 'a message to a run was dropped');

@@ -1,5 +1,4 @@
 /** One call that changes the members: its deadline, its checks, and the error that reports how far it has come. */
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, TroupeError } from '@troupe/protocol';
 import { CHANGE_TIMEOUT, createError, type Lifetime, type RequestOptions } from '@troupe/service-kit';
 import type { Epoch, EpochProtocol } from './epoch-protocol.ts';
@@ -60,17 +59,8 @@ export class EpochChange<E extends Epoch> {
 
   /** Call it before each step that has an effect. */
   async mustBePossible(current: E): Promise<void> {
-    this.mustRunRelease();
     if (!this.#isChecked) await this.#protocol.mustBeAbleToStop(current, this.#left());
     this.#isChecked = true;
-  }
-
-  /** @throws TROUPE_SERVICE_FEATURE_UNAVAILABLE */
-  mustRunRelease(): void {
-    const { host, name } = this.#lifetime;
-    if (!this.#protocol.spansProcesses() || clusterSupports(host.owner, '0.8')) return;
-    const message = `Cannot ${this.#action} '${name}': a process of the cluster runs Troupe 0.7. Upgrade every process to 0.8 first.`;
-    throw createError('TROUPE_SERVICE_FEATURE_UNAVAILABLE', message, { name, release: '0.8' });
   }
 
   /** Whether these members, with a joiner that is ready, are a quorum of `size` members. */

@@ -246,9 +246,7 @@ export class EpochGroup<E extends Epoch> implements MemberGroup {
   }
 
   #begin(action: string, options: RequestOptions): EpochChange<E> {
-    const change = new EpochChange(this.#lifetime, this.#protocol, action, options);
-    change.mustRunRelease();
-    return change;
+    return new EpochChange(this.#lifetime, this.#protocol, action, options);
   }
 
   async #stopMember(local: LocalMembers<E>, id: NodeId): Promise<void> {
