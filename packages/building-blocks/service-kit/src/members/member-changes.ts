@@ -22,7 +22,7 @@ export interface MemberChanges {
    * repeat the call.
    *
    * @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_SERVICE_OUTCOME_UNKNOWN, TROUPE_SERVICE_UNSUPPORTED,
-   * TROUPE_SERVICE_FEATURE_UNAVAILABLE, and the errors of the protocol
+   * and the errors of the protocol
    * @example
    * ```ts
    * await handle.addMember('d');
