@@ -59,6 +59,8 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
     });
   });
 
+  const failedActors = () => stage.events.flatMap((event) => (event.type === 'failed' ? [event.actor] : []));
+
   describe('an AbortSignal', () => {
     it('cancels the ask immediately, and aborts the handler', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
@@ -85,7 +87,7 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       }
     });
 
-    it('also cancels nested asks, freeing each actor immediately and failing none', async () => {
+    it('also cancels nested asks, freeing each actor immediately and failing those with an unknown outcome', async () => {
       const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.there });
       const first = await stage.system.spawn(Caller, undefined, { node: stage.here });
@@ -102,7 +104,8 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       ] as const)
         expect(await free().then(() => 'free', String), String(ref)).toBe('free');
       expect((await stage.lines(2))[1]).toBe('aborted: TROUPE_ASK_CANCELLED');
-      expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
+      await stage.until(() => failedActors().length >= 2);
+      expect(new Set(failedActors())).toEqual(new Set([first, caller]));
     });
 
     it('that has already aborted rejects the ask without sending it', async () => {
@@ -135,16 +138,17 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       );
     });
 
-    it('ends a nested ask together with its parent, and fails no actor', async () => {
+    it('ends a nested ask together with its parent, and fails only the actor that awaited it', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       caller.tell.keep(worker);
       await expect(
-        caller.ask.askNap({ to: worker, milliseconds: 60_000, timeout: 60_000 }, { timeout: 40 }),
+        caller.ask.askNap({ to: worker, milliseconds: 60_000, timeout: 60_000 }, { timeout: 1_000 }),
       ).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
-      expect(await caller.ask.isKept(worker)).toBe(true);
+      expect(await caller.ask.isKept(worker)).toBe(false);
       expect(await worker.ask.sum()).toBe(0);
-      expect(stage.events.filter((event) => event.type === 'failed')).toEqual([]);
+      await stage.until(() => failedActors().length > 0);
+      expect(failedActors()).toEqual([caller]);
     });
 
     describe('that the caller notices late', () => {

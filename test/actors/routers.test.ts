@@ -102,13 +102,14 @@ onEveryHost('routers', {}, (stage) => {
         });
     });
 
-    it('with broadcast rejects with the last error, so a calling actor whose ask is cancelled does not fail', async () => {
+    it('with broadcast rejects with the last error, so a calling actor whose ask times out fails with that error', async () => {
       const stranger = await stage.system.spawn(Worker, undefined, { node: stage.here });
       const asker = await stage.system.spawn(Member, 'asker', { node: stage.here });
       const all = [stranger as never, ...(await members(stage, 1))];
-      asker.tell.handle('kept');
-      await expect(asker.ask.askAll(all, { timeout: 100 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
-      expect(await asker.ask.handled()).toEqual(['kept']);
+      await expect(asker.ask.askAll(all, { timeout: 1_000 })).rejects.toMatchObject({ code: 'TROUPE_ASK_TIMEOUT' });
+      const failures = () => stage.events.filter((event) => event.type === 'failed');
+      await stage.until(() => failures().length > 0);
+      expect(failures()).toMatchObject([{ error: { data: { isInherited: true } } }]);
     });
 
     it('opens a stream on one of its actors', async () => {

@@ -41,6 +41,7 @@ export const NODE_METRICS: readonly Metric[] = [
   ofNode('counter', 'troupe.messages.finished', 'ended', 'Messages and signals that were handled or discarded.'),
   ofNode('counter', 'troupe.messages.slow', 'slowMessages', 'Messages that exceeded slowMessage or slowHandler.'),
   ofNode('gauge', 'troupe.messages.stashed', 'stashed', 'Messages that actors have stashed.'),
+  ofNode('gauge', 'troupe.replies.pending', 'pendingReplies', 'Messages that wait for the work of ctx.later.'),
   ofNode('gauge', 'troupe.messages.outbound', 'waiting', 'Messages that wait to be sent to another node.'),
   ofNode('counter', 'troupe.asks', 'asks', 'Asks made.'),
   ofNode('counter', 'troupe.asks.timed_out', 'asksTimedOut', 'Asks that timed out.'),
@@ -64,7 +65,7 @@ export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'troupe.handler.duration',
     type: 'histogram',
-    help: 'The time from the start of a handler until it returns or its promise settles.',
+    help: 'The time from the start of a handler until it has finished, including the work of ctx.later.',
     samples: ({ handlers }) =>
       handlers.flatMap(({ definition, handler, buckets, seconds }) =>
         histogram({ definition, handler }, BUCKETS, buckets, seconds),

@@ -82,7 +82,10 @@ export class StreamReader implements AsyncIterableIterator<unknown>, AsyncDispos
       throw error;
     });
     if (outcome === Outcome.Value) return value as IteratorResult<unknown>;
-    if (outcome === Outcome.Error) throw value;
+    if (outcome === Outcome.Error) {
+      if (!isTroupeError(value)) this.#kernel.current.received.addExpected(value);
+      throw value;
+    }
     if (this.#isClosed) return DONE;
     const { type, key } = this.#request;
     throw entityError(

@@ -26,7 +26,10 @@ export interface InterceptedMessage {
 export interface Handling {
   /** Calls the handler, usually inside an async context, and returns its result. */
   run<R>(handler: () => R): R;
-  /** Called when the handler has returned or thrown. For an async handler, it is called when the promise settles. */
+  /**
+   * Called when the handler has returned or thrown. For an async handler, it is called when the promise settles. For a
+   * handler that returns `ctx.later`, it is called when the message is answered or its caller has left.
+   */
   end(hasFailed: boolean, error: unknown): void;
 }
 
@@ -54,18 +57,25 @@ export function intercept(interceptor: Interceptor, ctx: Incarnation, kind: numb
   // `carry` starts from an empty async context, so the interceptor must enter its own context inside it.
   const { unwrapped, unscoped } = handler;
   const run = (): unknown => handling.run(() => (unwrapped ?? unscoped ?? handler)(cell.state, payload, ctx));
+  return endAfter(handling, cell, () =>
+    unwrapped !== undefined ? ctx.carry(run) : unscoped !== undefined ? inCallScope(cell, run) : run(),
+  );
+}
+
+/** Calls a handler, and ends `handling` when it has finished. A call of `ctx.later` that it returns takes that over. */
+export function endAfter(handling: Handling, cell: Cell, handler: () => unknown): unknown {
+  const succeed = (result: unknown): void => {
+    if (cell.cold?.later?.takeOver(result, handling) !== true) handling.end(false, undefined);
+  };
   try {
-    const result = unwrapped !== undefined ? ctx.carry(run) : unscoped !== undefined ? inCallScope(cell, run) : run();
+    const result = handler();
     if (typeof result !== 'object' || typeof (result as PromiseLike<unknown> | null)?.then !== 'function') {
-      handling.end(false, undefined);
+      succeed(result);
       return result;
     }
     // Call a foreign thenable only once. A query builder, for example, runs its query on each call.
     const promise = result instanceof Promise ? result : Promise.resolve(result);
-    promise.then(
-      () => handling.end(false, undefined),
-      (error) => handling.end(true, error),
-    );
+    promise.then(succeed, (error) => handling.end(true, error));
     return promise;
   } catch (error) {
     handling.end(true, error);

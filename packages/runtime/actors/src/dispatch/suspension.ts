@@ -24,6 +24,8 @@ export class Suspension implements Link<Suspension> {
   isCarried = false;
   /** The dispatcher's first clock reading after the handler suspended, or -1 until then. */
   since: Milliseconds = -1;
+  /** When the handler began. See `ReceivedErrors.now`. */
+  begunAt = 0;
   previous: Suspension | undefined = undefined;
   next: Suspension | undefined = undefined;
   /** The callbacks for the handler's promise. */

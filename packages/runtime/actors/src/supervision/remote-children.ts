@@ -30,6 +30,7 @@ const RESTARTS_OPEN_MAX = 16_384;
 export class RemoteChildren {
   private readonly kernel: Kernel;
   private readonly byNode = new Map<number, Map<number, RemoteChild>>();
+  private readonly formerParents = new WeakMap<ActorRef, Cell>();
   /** By node: children that were lost when it exited, and have been neither restarted nor given up. */
   private readonly lost = new SetsByKey<number, RemoteChild>();
   /** By supervisor: removed children that are still stopping, and so still hold their names. */
@@ -222,7 +223,13 @@ export class RemoteChildren {
     return this.byNode.get(node)?.get(id);
   }
 
+  /** Also knows the children that have stopped, whose asks may fail after their end is reported. */
+  parentOf(ref: ActorRef): Cell | undefined {
+    return this.find(ref.nodeIndex, ref.id)?.parent ?? this.formerParents.get(ref);
+  }
+
   forget(child: RemoteChild): void {
+    this.formerParents.set(child.ref, child.parent);
     child.parent.cold?.children?.remove(child);
     this.byNode.get(child.ref.nodeIndex)?.delete(child.ref.id);
     // Clear this here rather than on restart. That message could reach the main node after the node's next exit, and be

@@ -1,0 +1,44 @@
+/** What telemetry sees of a handler that answers later. */
+
+import { instrument } from 'troupe/telemetry';
+import { testSystem } from 'troupe/testkit';
+import { expect, it } from 'vitest';
+import { Deferrer, type Load } from '../actors/fixtures/deferrer.ts';
+import { scrape } from './fixtures/scrape.ts';
+
+const LOAD: Load = { id: 1, key: undefined, takes: 2_000, fails: false, hasDone: true, onFailure: 'none' };
+
+it.each([
+  { name: 'its done', load: {}, seconds: 2, errors: 0 },
+  { name: 'its work', load: { hasDone: false }, seconds: 2, errors: 0 },
+  { name: 'an error of its work', load: { fails: true }, seconds: 2, errors: 1 },
+  { name: 'a recovery', load: { fails: true, onFailure: 'recover' }, seconds: 2, errors: 0 },
+  { name: 'a rethrown error', load: { fails: true, onFailure: 'rethrow' }, seconds: 2, errors: 1 },
+  { name: "its caller's timeout", load: { takes: 9_000, onFailure: 'rethrow' }, seconds: 5, errors: 1 },
+  { name: 'a failure of the actor', load: {}, crashes: true, seconds: 1, errors: 1 },
+] as const)('a handler is measured once, until $name', async ({ load, seconds, errors, ...row }) => {
+  await using system = testSystem();
+  await using telemetry = await instrument(system);
+  const actor = await system.spawn(Deferrer);
+  actor.ask.load({ ...LOAD, ...load }).catch(() => {});
+  await system.advance(1_000);
+  expect(await scrape(telemetry)).toMatchObject({ 'troupe_replies_pending{node="main"}': 1 });
+  if ('crashes' in row) actor.tell.crash();
+  await system.advance(10_000);
+  const labels = '{node="main",definition="Deferrer",handler="load"}';
+  expect(await scrape(telemetry)).toMatchObject({
+    'troupe_replies_pending{node="main"}': 0,
+    [`troupe_handler_duration_seconds_count${labels}`]: 1,
+    [`troupe_handler_duration_seconds_sum${labels}`]: seconds,
+    [`troupe_handler_errors_total${labels}`]: errors,
+  });
+});
+
+it('a handler whose done answers later again is measured once', async () => {
+  await using system = testSystem();
+  await using telemetry = await instrument(system);
+  await (await system.spawn(Deferrer)).ask.twice();
+  expect(await scrape(telemetry)).toMatchObject({
+    'troupe_handler_duration_seconds_count{node="main",definition="Deferrer",handler="twice"}': 1,
+  });
+});
