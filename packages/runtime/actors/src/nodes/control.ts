@@ -14,7 +14,7 @@ import { REMOVED, systemStopped } from './nodes.ts';
 import { FrameType, isCount, NO_ACTOR } from './wire.ts';
 
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
-export type Envelope = (Message & { readonly request?: number }) | Answer;
+export type Envelope = ((Message & { readonly request?: number }) | Answer) & { readonly undecodable?: unknown };
 
 /** Any control message, of the kernel or of an extension. */
 export interface Message {
@@ -29,6 +29,8 @@ export interface MessageSpec<M> {
   handle(from: number, message: M): unknown;
   /** Handles a copy that was sent with `sendInOrder`. Without it, such a copy is rejected. */
   handleInOrder?(from: number, message: M): void;
+  /** Handles a notification in which a class's `decode` function has thrown. Without it, the message is only counted. */
+  onUndecodable?(from: number, message: M, error: unknown): void;
   /** Validates the reply. */
   readonly reply?: Check;
   /** The frame kind, which selects the limit in `Backlog`: `NEWS`, `ITEM` or `TIE`. */
@@ -115,7 +117,7 @@ export class Control {
     const isValid = typeof message === 'object' && message !== null && !this.wrongField(message as never, from);
     const spec = isValid ? this.specs.get((message as Message).op) : undefined;
     if (spec?.handleInOrder === undefined) this.reject(from, message, 'a tell to the node that is not a marker');
-    else spec.handleInOrder(from, message as Message);
+    else if (!this.failIfUndecodable(from, message as Message)) spec.handleInOrder(from, message as Message);
   }
 
   /** Sends a request and resolves with whether it succeeds within the given time. */
@@ -160,6 +162,7 @@ export class Control {
       if (isCount(request)) this.fail(from, request, this.malformed(from, `a valid '${wrong}' in a request`));
       return;
     }
+    if (this.failIfUndecodable(from, envelope)) return;
     const open = this.open[from] ?? 0;
     if (request !== undefined && open >= REQUESTS_OPEN_MAX) {
       const error = nodeBusy(
@@ -254,6 +257,15 @@ export class Control {
     this.calls.clear();
   }
 
+  /** See `salvagedControl`. */
+  private failIfUndecodable(from: number, envelope: Envelope): boolean {
+    const { op, undecodable } = envelope;
+    if (undecodable === undefined) return false;
+    this.failed(from, envelope, undecodable);
+    this.specs.get(op)?.onUndecodable?.(from, envelope, undecodable);
+    return true;
+  }
+
   private dispatch(from: number, message: Message): unknown {
     return (this.specs.get(message.op) as MessageSpec<Message>).handle(from, message);
   }
@@ -279,11 +291,11 @@ export class Control {
     }
   }
 
-  private answered(from: number, { request, value, error }: Answer): void {
+  private answered(from: number, { request, value, error, undecodable }: Answer & Envelope): void {
     const call = this.calls.get(request);
     if (call === undefined || call.node !== from) return this.reject(from, { op: 'answer' });
     this.calls.delete(request);
-    if (error !== undefined) call.reject(error);
+    if (error !== undefined || undecodable !== undefined) call.reject(undecodable ?? error);
     else if (this.specs.get(call.op)?.reply?.(value, from) ?? true) call.resolve(value);
     else {
       this.reject(from, { op: 'answer' }, call.op);

@@ -11,6 +11,7 @@
  *
  * A plain ring dies with its reader (see `readLedger`). A redelivering ring uses `RedeliveringReader`.
  */
+import { remainderOf } from '@troupe/codec/internal';
 import { TroupeError } from '@troupe/protocol';
 import type { Doorbell } from './doorbell.ts';
 import * as frames from './frame.ts';
@@ -301,7 +302,7 @@ export class RingReader {
     const refused = this.parser.takeRejection();
     this.inDoubt = true;
     this.refused[refused[0]]++;
-    this.missAnnouncements();
+    if (remainderOf(refused[6]) === undefined) this.missAnnouncements();
     sink.refused(...refused);
   }
 

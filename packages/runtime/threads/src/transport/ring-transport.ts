@@ -26,7 +26,7 @@ import {
   type Redelivery,
   type Transport,
 } from '@troupe/actors';
-import { NEWS } from '@troupe/actors/internal';
+import { NEWS, NO_ACTOR } from '@troupe/actors/internal';
 import { Decoder, share } from '@troupe/codec';
 import { Doorbell, FlushQueue, PortReceiver, Pump, RedeliveringReader, type RingMemory, TAKEN } from '../ring/index.ts';
 import { soon } from '../runtime/soon.ts';
@@ -285,7 +285,8 @@ export class RingTransport implements Transport {
         return TAKEN;
       },
       refused: (reason, type, kind, target, _sender, correlation, error) => {
-        if (type === FrameType.Ask) return;
+        // The node's own control messages must not be handled here.
+        if (type === FrameType.Ask || (target === NO_ACTOR && reason === 'payload')) return;
         // The content is gone if it transferred a buffer, or if its writer has died too.
         if (reason === 'out-of-band') kernel.deadLetters.count('lost-with-node', 1);
         else kernel.arrivals.refused(node, type, kind, target, correlation, reason, error);

@@ -6,6 +6,7 @@
  */
 
 import { Decoder, Encoder, type ReferenceHook, type ValueInspector } from '@troupe/codec';
+import { remainderOf } from '@troupe/codec/internal';
 import { TroupeError } from '@troupe/protocol';
 import { malformed } from '../broker/records.ts';
 
@@ -27,6 +28,8 @@ export interface Frame {
   timeLeft: number;
   payload: unknown;
   extra: unknown;
+  /** The error in place of the payload, if the `decode` function of a class in it has thrown. */
+  undecodable?: unknown;
 }
 
 /** Returns the `timeLeft` of a frame. It stays above 0 after the deadline, because 0 means that there is none. */
@@ -164,6 +167,7 @@ export class FrameReader {
     timeLeft: 0,
     payload: undefined,
     extra: undefined,
+    undecodable: undefined,
   };
   /** The size of that frame. */
   frameBytes = 0;
@@ -215,7 +219,13 @@ export class FrameReader {
     frame.sender = view.getUint32(at + 7, true);
     frame.correlation = view.getUint32(at + 11, true);
     const decoder = (this.decoder ??= new Decoder({ references: this.references, untrusted: true }));
-    frame.payload = decoder.decode(bytes, start, middle);
+    frame.payload = frame.undecodable = undefined;
+    try {
+      frame.payload = decoder.decode(bytes, start, middle);
+    } catch (error) {
+      if (remainderOf(error) === undefined) throw error;
+      frame.undecodable = error;
+    }
     frame.extra = middle === end ? undefined : decoder.decode(bytes, middle, end);
     this.frameBytes = end - at;
     this.at = end;
@@ -224,7 +234,7 @@ export class FrameReader {
 
   /** Releases a large batch and its last payload, which an idle lane would otherwise keep. */
   private finish(): false {
-    this.frame.payload = undefined;
+    this.frame.payload = this.frame.undecodable = undefined;
     if (this.bytes.length > BATCH_BYTES) this.add(NOTHING, true);
     return false;
   }

@@ -17,6 +17,7 @@ import {
   type WaitingFrame,
 } from '@troupe/actors';
 import { Decoder, Encoder } from '@troupe/codec';
+import { remainderOf } from '@troupe/codec/internal';
 import type { PlannedEvent } from './cluster.ts';
 import type { SimHost } from './sim-host.ts';
 
@@ -30,6 +31,8 @@ export interface Delivery extends FrameHead {
   readonly payload: unknown;
   /** The decoded metadata that accompanies the payload. */
   readonly extra: unknown;
+  /** The error in place of the payload, if the `decode` function of a class in it has thrown. */
+  readonly undecodable?: unknown;
   /** The encoded size of the frame. */
   readonly bytes: number;
 }
@@ -247,6 +250,12 @@ export class Lane {
   private take(delivery: Delivery, frame: Frame): boolean {
     const { to } = this;
     const { arrivals } = to.kernel;
+    const { type, kind, target, correlation, undecodable } = delivery;
+    if (undecodable !== undefined) {
+      if (type !== FrameType.Ask || !this.isWriterDead)
+        arrivals.refused(this.from.index, type, kind, target, correlation, 'payload', undecodable);
+      return true;
+    }
     const receive = (): Verdict => this.receive(delivery, frame);
     if (receive() !== Verdict.Leave || arrivals.beyond(delivery.bytes, receive) !== Verdict.Leave) return true;
     this.isHeldUp = true;
@@ -304,10 +313,19 @@ export class Lane {
       sender,
       correlation,
       deadline,
-      payload: this.unpack(payload),
+      ...this.unpackPayload(payload),
       extra: this.unpack(extra),
       bytes,
     };
+  }
+
+  private unpackPayload(payload: Packed): Pick<Delivery, 'payload' | 'undecodable'> {
+    try {
+      return { payload: this.unpack(payload) };
+    } catch (error) {
+      if (remainderOf(error) === undefined) throw error;
+      return { payload: undefined, undecodable: error };
+    }
   }
 
   private unpack({ value, encoded, moved }: Packed): unknown {
