@@ -47,3 +47,13 @@ describe('a stored value', () => {
       expect(decodeValue(new Encoder({ inspector }).encode(rows(count)))).toEqual(rows(count));
   });
 });
+
+it('reads keys and strings of every length, also if they differ in one character', () => {
+  for (const odd of ['b', 'é', '\0'])
+    for (let length = 1; length < 300; length += length < 50 ? 1 : 41) {
+      const texts = Array.from({ length }, (_, at) => `${'a'.repeat(at)}${odd}`.padEnd(length, 'a'));
+      const value = [texts, Object.fromEntries(texts.map((text, at) => [text, texts.at(-at)]))];
+      const bytes = encodeValue(value, { inspector });
+      expect([decodeValue(bytes), decodeValue(bytes)]).toEqual([value, value]);
+    }
+});

@@ -19,10 +19,17 @@ export interface ValueOptions {
 }
 
 const BYTES_MAX = 2 ** 30;
+/** Up to this size, copying a value into memory that the decoder knows is faster than creating views of it. */
+const COPIED_BYTES_MAX = 4_096;
+
+interface Reader {
+  readonly decoder: Decoder;
+  readonly scratch: Uint8Array;
+}
 
 /** Creating an encoder or a decoder takes longer than using it. Each is absent while a class's codec or a getter runs. */
 const idleEncoders = new WeakMap<ValueInspector, Encoder | undefined>();
-let idleDecoder: Decoder | undefined;
+let idleReader: Reader | undefined;
 
 /**
  * Validates a value and returns its bytes in a new buffer. The bytes depend only on the value, but may change between
@@ -31,7 +38,7 @@ let idleDecoder: Decoder | undefined;
  * @throws TROUPE_VALUE_REFUSED if a message cannot carry the value, or if it holds a ref, or moved or shared memory.
  */
 export function encodeValue(value: unknown, { inspector, root = 'value', prefix }: ValueOptions): Uint8Array {
-  const encoder = idleEncoders.get(inspector) ?? newEncoder(inspector);
+  const encoder = idleEncoders.get(inspector) ?? new Encoder({ inspector, maxBytes: BYTES_MAX });
   idleEncoders.set(inspector, undefined);
   try {
     return encoder.encodeAlone(value, root, prefix);
@@ -40,24 +47,26 @@ export function encodeValue(value: unknown, { inspector, root = 'value', prefix 
   }
 }
 
-function newEncoder(inspector: ValueInspector): Encoder {
-  const encoder = new Encoder({ inspector, maxBytes: BYTES_MAX });
-  encoder.logTo({ append: () => false, rewind: () => {} });
-  return encoder;
-}
-
 /**
  * Returns a new copy of the value in `bytes`, which may be untrusted. It also reads the first frame of any `Encoder`.
  *
  * @throws TROUPE_FRAME_MALFORMED
  */
 export function decodeValue(bytes: Uint8Array, start: number = 0): unknown {
-  const decoder = idleDecoder ?? new Decoder({ untrusted: true, maxObjects: Infinity });
-  idleDecoder = undefined;
+  const reader = idleReader ?? newReader();
+  const { decoder, scratch } = reader;
+  idleReader = undefined;
   try {
-    return decoder.decode(bytes, start, bytes.length);
+    if (bytes.length > COPIED_BYTES_MAX) return decoder.decode(bytes, start, bytes.length);
+    scratch.set(bytes);
+    return decoder.decode(scratch, start, bytes.length);
   } finally {
     decoder.reset();
-    idleDecoder = decoder;
+    idleReader = reader;
   }
 }
+
+const newReader = (): Reader => ({
+  decoder: new Decoder({ untrusted: true, maxObjects: Infinity }),
+  scratch: new Uint8Array(COPIED_BYTES_MAX),
+});

@@ -47,7 +47,7 @@ export class ShortStrings {
       if (known.length === length) return known;
     }
     if (((a | b | c | d | e | f) & NOT_ASCII) !== 0) return undefined;
-    const text = length > JOINED_LENGTH_MAX ? bytes.latin1Slice(start, end) : joined(view, start, length);
+    const text = asciiText(bytes, view, start, length);
     texts[slot] = text;
     words[at] = a;
     words[at + 1] = b;
@@ -57,6 +57,11 @@ export class ShortStrings {
     words[at + 5] = f;
     return text;
   }
+}
+
+/** Returns a new string from bytes that are ASCII. `length` must be at least 1. */
+export function asciiText(bytes: HostBytes, view: DataView, start: number, length: number): string {
+  return length > JOINED_LENGTH_MAX ? bytes.latin1Slice(start, start + length) : joined(view, start, length);
 }
 
 /** Unrolled up to `JOINED_LENGTH_MAX`, because spreading an array of character codes is slower. */

@@ -1,10 +1,10 @@
 /**
- * Decides which objects have a shape in a stream between threads. Real data has thousands of key lists, and most of them
+ * Decides which objects have a shape in a stream of irregular data. Real data has thousands of key lists, and most of them
  * are rare. Such an object is written with its keys, and costs here one hash and no allocation. A key list becomes a
  * shape, which is announced and gets generated code, only by repeating.
  */
 
-import { SHAPE_KEY_LENGTH_MAX, SHAPES_MAX, THREAD_SHAPE_KEYS_MAX } from '../bytes/wire.ts';
+import { SHAPE_KEY_LENGTH_MAX, SHAPES_MAX } from '../bytes/wire.ts';
 import type { HiddenClasses } from '../values/hidden-classes.ts';
 import type { ValueInspector } from '../values/inspector.ts';
 import { LISTINGS_PER_MODEL } from '../values/models.ts';
@@ -49,7 +49,11 @@ export class RepeatedShapes {
   private classes: HiddenClasses | undefined = undefined;
   private listings = 0;
 
-  constructor(inspector: ValueInspector) {
+  /** An object with more keys has no shape. */
+  declare private readonly keysMax: number;
+
+  constructor(inspector: ValueInspector, keysMax: number) {
+    this.keysMax = keysMax;
     this.inspector = inspector;
   }
 
@@ -73,7 +77,7 @@ export class RepeatedShapes {
 
   /** Counts a use of these keys, and returns their shape if they have one. */
   find(keys: readonly string[]): Shape<ShapeWriter> | undefined {
-    if (keys.length === 0 || keys.length > THREAD_SHAPE_KEYS_MAX) return undefined;
+    if (keys.length === 0 || keys.length > this.keysMax) return undefined;
     // Reading characters is slow, so most keys contribute only their length.
     let hash =
       sample(keys[0] as string) ^

@@ -6,6 +6,7 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { KEYS_MAX } from '../bytes/wire.ts';
 import { Decoder } from '../decode/decoder.ts';
+import { decodeValue, encodeValue } from '../stored-value.ts';
 import { nodeInspector as inspector } from '../testing/node-inspector.fixture.ts';
 import type { ReferenceHook } from '../values/inspector.ts';
 import { Encoder } from './encoder.ts';
@@ -269,4 +270,23 @@ test('long arrays of numbers arrive or are rejected as in the portable encoding,
         edit(value[1]);
         expect(difference(outcome(send, value), outcome(sendPortably, value))).toBeUndefined();
       }
+});
+
+test('values also arrive as they were in a stored value, and in a portable stream of frequent shapes', () => {
+  const encoder = new Encoder({ inspector, references });
+  encoder.announceFrequentShapes();
+  const decoder = new Decoder({ references, untrusted: true });
+  const decode = (frame: Uint8Array): unknown => decoder.decode(frame, 0, frame.length);
+  const store = (value: unknown, using = inspector): Uint8Array => encodeValue(value, { inspector: using });
+  fc.assert(
+    fc.property(fc.oneof(irregular, sendable), fc.constantFrom(1, 5, 3 * BURST_USES), (part, count) => {
+      const value = list(count, (id) => ({ id, part: sendPortably(part) }));
+      expect(difference(value, decode(encoder.encode(value)))).toBeUndefined();
+      expect(difference(value, decode(Buffer.concat([...encoder.encodeInParts(value, 2_048)])))).toBeUndefined();
+      if ('code' in outcome(store, value)) return;
+      expect(difference(value, decodeValue(store(value)))).toBeUndefined();
+      // Another inspector gets a new encoder.
+      expect(Buffer.compare(store(value), store(value, { ...inspector }))).toBe(0);
+    }),
+  );
 });

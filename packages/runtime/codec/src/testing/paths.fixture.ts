@@ -1,6 +1,7 @@
 import { Copier } from '../copy/copier.ts';
 import { Decoder } from '../decode/decoder.ts';
 import { Encoder } from '../encode/encoder.ts';
+import { decodeValue, encodeValue } from '../stored-value.ts';
 import { nodeInspector as inspector } from './node-inspector.fixture.ts';
 
 type Send = <T>(value: T) => T;
@@ -32,5 +33,6 @@ export const IN_PROCESS: readonly (readonly [string, Send])[] = [
 /** The paths on which a value is stored or sent to another process. */
 export const PORTABLE: readonly (readonly [string, Send])[] = [
   ['a portable frame', stream((encoder, value) => encoder.encode(value))],
+  ['a stored value', (value) => decodeValue(encodeValue(value, { inspector })) as never],
   ['a frame in parts', stream((encoder, value) => Buffer.concat([...encoder.encodeInParts(value, 64)]))],
 ];

@@ -18,7 +18,7 @@ test('objects are numbered in order of appearance, however many there are', () =
 });
 
 test('objects visited since a mark can be forgotten and renumbered', () => {
-  for (const before of [0, 1, 5, 20, 60, 96, 97, 98, 150]) {
+  for (const before of [0, 1, 5, 20, 60, 96, 97, 98, 150, 2 ** 15 - 20, 50_000]) {
     const seen = new SeenObjects();
     seen.mark();
     const objects = Array.from({ length: before + 50 }, () => ({}));

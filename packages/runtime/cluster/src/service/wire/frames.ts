@@ -60,6 +60,7 @@ export class FrameWriter {
   constructor(setup: WriterSetup) {
     this.setup = setup;
     this.encoder = new Encoder(setup);
+    this.encoder.announceFrequentShapes();
   }
 
   /** Appends a frame to the batch. @returns its size @throws TROUPE_VALUE_REFUSED, and then appends nothing */
