@@ -144,6 +144,6 @@ it('an indication is copied, and must be data', () => {
   const network = new Network(core);
   network.request(n1, { handler: 'run', payload: undefined });
   network.run(100);
-  expect(network.replies).toMatchObject([{ error: { code: 'TROUPE_NOT_PLAIN_DATA', kind: 'failed' } }]);
+  expect(network.replies).toMatchObject([{ error: { code: 'TROUPE_NOT_PLAIN_DATA', kind: 'outcome-unknown' } }]);
   expect(indicationsOf(network)).toEqual([[1]]);
 });

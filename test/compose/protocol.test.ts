@@ -46,7 +46,7 @@ const probe = protocol({
     *endless({ local }) {
       for (;;) yield* local.vote([]);
     },
-    date: ({ local }) => local.note(new Date(0)),
+    callback: ({ local }) => local.note(() => {}),
   },
 });
 
@@ -113,7 +113,7 @@ it.each([
   ['starless', 'TROUPE_DEFINITION_INVALID', 'Use yield*'],
   ['endless', 'TROUPE_DEFINITION_INVALID', 'more than 10000 calls'],
   ['stranger', 'TROUPE_CORE_OPTIONS', 'n9'],
-  ['date', 'TROUPE_NOT_PLAIN_DATA', 'Date'],
+  ['callback', 'TROUPE_NOT_PLAIN_DATA', 'function'],
   ['toString', 'TROUPE_UNKNOWN_HANDLER', 'vote, unanimous'],
 ])('the request %s fails with %s', (handler, code, text) => {
   expect(new Network(probe).ask(handler).error).toMatchObject({ code, message: expect.stringContaining(text) });

@@ -79,7 +79,7 @@ it('an error promises no effect only if the generator has not written', () => {
   const network = new Network(mixed);
   expect([false, true].map((writesFirst) => network.ask('invalid', writesFirst).error.kind)).toEqual([
     'invalid',
-    'failed',
+    'outcome-unknown',
   ]);
 });
 

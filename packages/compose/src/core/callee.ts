@@ -3,8 +3,10 @@
  * leaves before every write that it may reflect is durable. During a clean stop, each record also holds the whole state,
  * which replaces the result of the replay.
  */
+import { decodeValue } from '@troupe/codec';
 import { assertDefined, type NodeId, type RequestId } from '@troupe/protocol';
 import { copyValue, drawNonce } from '@troupe/protocol/internal';
+import { ENCODED_FORMAT, hasEncodedPayload } from './carried.ts';
 import { checksumOfResults, reportDifference, reportEdit } from './checksums.ts';
 import type { CallContext, Group } from './definition.ts';
 import { findTests } from './execution.ts';
@@ -15,7 +17,7 @@ import { ReactingCalls, reportKeptReplies } from './reactions.ts';
 import { evaluate, hold } from './rounds.ts';
 import { keepSession, sessionOf } from './sessions.ts';
 import type { Answer, Call, Calls, LogRecord, Round, Session, Step, Stored } from './state.ts';
-import { decode, encode } from './table/values.ts';
+import { encode } from './table/values.ts';
 import { reportUnawaited } from './unawaited.ts';
 import { runVolatileWrite } from './volatile.ts';
 
@@ -138,7 +140,8 @@ export function onSave(step: Step, id: RequestId | null): void {
 /** Starts to store the open writes. */
 export function write({ state, out, program: { code, hosts } }: Step, base: Stored | null = null): void {
   const { open, incarnation, data, sessions, difference } = state;
-  const record: LogRecord = { format: FORMAT, index: state.records++, incarnation, base, writes: open.writes, code };
+  const format = open.writes.some(hasEncodedPayload) ? ENCODED_FORMAT : FORMAT;
+  const record: LogRecord = { format, index: state.records++, incarnation, base, writes: open.writes, code };
   if (difference !== undefined) record.reported = difference.index;
   const host = hosts.get(state);
   host?.onWritten();
@@ -156,7 +159,7 @@ export function write({ state, out, program: { code, hosts } }: Step, base: Stor
 }
 
 export function fold(writes: AnyTable, durable: Stored | undefined, record: LogRecord): Stored {
-  mustHaveFormat(record);
+  if (record.format !== ENCODED_FORMAT) mustHaveFormat(record);
   const stored =
     durable ??
     (copyValue(assertDefined(record.base ?? undefined, 'the first record to have the initial state')) as Stored);
@@ -165,7 +168,7 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   stored.records++;
   stored.incarnation = record.incarnation;
   if (record.saved !== undefined)
-    return Object.assign(stored, decode(record.saved), { unsaved: undefined, difference: undefined });
+    return Object.assign(stored, decodeValue(record.saved), { unsaved: undefined, difference: undefined });
   for (const { from, incarnation, oldest, calls, results } of record.writes) {
     const session = sessionOf(stored.sessions, from, incarnation);
     const context = { self: stored.self, nodes: [...stored.nodes], from };

@@ -1,15 +1,16 @@
 /** The first argument of a generator. Its members are getters, so that it can be destructured and costs little. */
 import { assertOption, type NodeId } from '@troupe/protocol';
 import { type BranchRunner, forbidReuse, join } from './branches.ts';
+import { carried } from './carried.ts';
 import type { GeneratorContext, MemberCallOptions, QuorumCallOptions, Waiting } from './definition.ts';
 import { type AnyTable, isObject } from './handlers.ts';
 import { enqueue } from './messages.ts';
-import { copy, errorOf, type HandlerReply } from './outcome.ts';
-import { partReply, unpack } from './part-values.ts';
+import { errorOf, type HandlerReply } from './outcome.ts';
+import { copyData, pack, unpack } from './packing.ts';
+import { partReply } from './part-values.ts';
 import { deferPartRequest } from './parts.ts';
 import { startSend, testsOf } from './rounds.ts';
 import type { Part, RoundResult, Step, Task, Wait } from './state.ts';
-import { pack } from './table/values.ts';
 
 /** The execution that a context belongs to. */
 export interface Runner extends BranchRunner {
@@ -147,6 +148,10 @@ export class Context implements Api {
     this.#runner.perform(['indicate', packed], () => this.#runner.step.out.indicate(unpack(packed)));
   }
 
+  #carried(payload: unknown): unknown {
+    return carried(payload, 'payload', this.#runner.step.state);
+  }
+
   #members(given: readonly unknown[]): NodeId[] {
     const { nodes } = this;
     const members = nodes.filter((node) => Array.isArray(given) && given.includes(node));
@@ -157,7 +162,7 @@ export class Context implements Api {
   #oneWay<Calls>(name: string, given: string | readonly string[], transmit: typeof startSend): Calls {
     const members = this.#members(typeof given === 'string' ? [given] : given);
     return this.#methods((handler, original) => {
-      const payload = copy(original);
+      const payload = this.#carried(original);
       this.#runner.perform([name, members, handler, payload], () =>
         transmit(this.#runner.step, members, handler, payload),
       );
@@ -177,8 +182,11 @@ export class Context implements Api {
   #calls<Calls>(members: readonly NodeId[], size: number, isSingle: boolean): Calls {
     return this.#methods((handler, payload, options) =>
       !isSingle && isObject(options) && ('where' in options || 'same' in options || 'onRejected' in options)
-        ? this.#testedCall({ handler, payload: copy(payload), members, size }, options)
-        : this.#wait({ handler, payload: copy(payload), members, size, timeout: timeoutOf(options) }, isSingle),
+        ? this.#testedCall({ handler, payload: this.#carried(payload), members, size }, options)
+        : this.#wait(
+            { handler, payload: this.#carried(payload), members, size, timeout: timeoutOf(options) },
+            isSingle,
+          ),
     );
   }
 
@@ -282,9 +290,11 @@ function* resultOf(wait: Wait, isSingle: boolean, onRejected: OnRejected, onEnde
     if (reply === undefined) onEnded();
   }
   if (wait.part !== undefined) return valueIn(partReply(reply));
-  if (reply.rejected !== undefined) for (const [member, result] of reply.rejected) onRejected?.(copy(result), member);
+  if (reply.rejected !== undefined)
+    for (const [member, result] of reply.rejected) onRejected?.(copyData(result), member);
   const values = valueIn(reply);
-  return copy(isSingle ? values[0] : values);
+  if (wait.kind === 'until') return copyData(values);
+  return isSingle ? copyData(values[0]) : values.map((value) => copyData(value));
 }
 
 function valueIn<Value>(reply: HandlerReply<Value>): Value {

@@ -254,9 +254,9 @@ export interface ProtocolDefinition<
    * that uses this one receives the indication in `upon`, and a handle in `subscribe`.
    */
   readonly indicates?: Indicates & ((...values: never[]) => unknown);
-  /** Returns a new member's state, as plain data. A protocol without `reads` and `writes` can omit it. */
+  /** Returns a new member's state. A protocol without `reads` and `writes` can omit it. */
   readonly init: (group: Group) => State;
-  /** Returns the state that is not stored, as plain data. It runs at each start of a member. */
+  /** Returns the state that is not stored. It runs at each start of a member. */
   readonly volatile?: (group: Group) => Memory;
   /** Handlers that members call, and that change no state. With `volatile`, their third argument has that state. */
   readonly reads?: Reads &

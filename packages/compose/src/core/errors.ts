@@ -3,7 +3,7 @@ import { type ErrorCode, type ErrorDetails, TroupeError } from '@troupe/protocol
 /** The error codes of `troupe/compose`, each with its meaning and remedy. */
 export const COMPOSE_ERRORS = {
   TROUPE_PROTOCOL_HANDLER_FAILED:
-    'A handler of a protocol threw. Its earlier changes and calls stay in effect. Fix the handler, or throw a `Refusal` before any change to reject a call.',
+    'A handler of a table or a protocol threw. The kind is `outcome-unknown` if the call may have changed a state, and otherwise `failed`. Fix the handler, or throw a `Refusal` before any change to reject a call.',
   TROUPE_PROTOCOL_TIMEOUT:
     'Too few members answered a call or a request in time. It may have taken effect. Check that the members are up, or raise `timeout`.',
   TROUPE_PROTOCOL_NO_QUORUM:
@@ -29,7 +29,7 @@ export const composeError = (code: keyof typeof COMPOSE_ERRORS, message: string,
 export class OutcomeUnknown extends TroupeError {
   override readonly name = 'OutcomeUnknown';
 
-  /** @param data plain data for the caller */
+  /** @param data the error's data, for the caller */
   constructor(message: string, data?: Readonly<Record<string, unknown>>) {
     super('TROUPE_PROTOCOL_OUTCOME_UNKNOWN', message, { kind: 'outcome-unknown', ...(data && { data }) });
   }

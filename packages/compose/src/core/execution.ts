@@ -2,17 +2,19 @@
  * Runs the generator of a task. A core's state must be plain data, so the task records each action and its result. The
  * live generator is only a cache. When the state is a copy, as in the explorer or after a snapshot, the history is replayed.
  */
-import { fingerprint, isTroupeError, preview, TroupeError } from '@troupe/protocol';
+import { isSameValue } from '@troupe/codec';
+import { fingerprint, preview, TroupeError } from '@troupe/protocol';
 import { NEXT_BRANCH } from './branches.ts';
+import { carried, failedWithData } from './carried.ts';
 import { Context, type Runner } from './context.ts';
 import type { Waiting } from './definition.ts';
 import { composeError } from './errors.ts';
 import { has, mustBe } from './handlers.ts';
-import { copy, failed, type HandlerReply } from './outcome.ts';
-import { partReply, unpack, withData } from './part-values.ts';
+import { afterWrite, type HandlerReply } from './outcome.ts';
+import { copyData, unpack } from './packing.ts';
+import { partReply } from './part-values.ts';
 import { cancelRound, startRound, testsOf } from './rounds.ts';
 import type { Action, Cause, MemberState, Part, Program, Round, Step, Task, Wait, WaitTests } from './state.ts';
-import { copyData } from './table/values.ts';
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
@@ -83,15 +85,12 @@ class Execution implements Runner {
       return this.#run();
     } catch (error) {
       const missed = this.task.history[this.#position];
-      const reply = failed(
+      const reply = failedWithData(
         this.#mistake ?? (missed ? this.#differs(missed, `an exception (${error})`) : error),
         this.task.handler,
+        this.task.cause === undefined ? copyData : carried,
       );
-      if (this.#isPacked && isTroupeError(error, 'TROUPE_REFUSED') && reply.error.code === error.code)
-        return withData(reply.error, error.data);
-      const isMisleading =
-        promisesNoEffect(reply) && this.task.history.some((action) => mayHaveWritten(step.program, action));
-      return isMisleading ? { error: { ...reply.error, kind: 'failed' } } : reply;
+      return this.task.history.some((action) => mayHaveWritten(step.program, action)) ? afterWrite(reply) : reply;
     }
   }
 
@@ -137,7 +136,7 @@ class Execution implements Runner {
         this.#mustHaveWaited();
         const missed = history[this.#position];
         if (missed !== undefined) throw this.#differs(missed, 'a return');
-        return { value: this.#isPacked ? copyData(value, 'result') : copy(value) };
+        return { value: this.task.cause === undefined ? copyData(value, 'result') : carried(value, 'result') };
       }
       const wait = value as Wait;
       if (wait === NEXT_BRANCH) this.#uncounted++;
@@ -148,18 +147,13 @@ class Execution implements Runner {
     }
   }
 
-  /** A protocol with parts exchanges the values of actors with its clients. Members exchange only plain data. */
-  get #isPacked(): boolean {
-    return this.step.state.parts !== undefined && this.task.cause === undefined;
-  }
-
   #start(): Waiting<unknown> {
     const { on, timers } = this.step.program;
     const { handler, payload, isTimer, cause } = this.task;
     if (cause !== undefined) return react(this.step.program, handler, new Context(this), cause);
     const generator = (isTimer ? timers[handler]?.run : on[handler])?.(
       new Context(this),
-      this.step.state.parts === undefined || isTimer ? copy(payload) : unpack(payload),
+      this.step.state.parts === undefined || isTimer ? copyData(payload) : unpack(payload),
     ) as Waiting<unknown>;
     mustBe(typeof generator?.next === 'function', `'${handler}' to be a generator, or to return a call`, generator);
     return generator;
@@ -174,8 +168,7 @@ class Execution implements Runner {
     const { history } = this.task;
     if (this.#mistake !== undefined) throw this.#mistake;
     const recorded = history[this.#position++];
-    if (recorded !== undefined && fingerprint(recorded.input) !== fingerprint(input))
-      throw this.#differs(recorded, textOf(input));
+    if (recorded !== undefined && !isSameInput(recorded.input, input)) throw this.#differs(recorded, textOf(input));
     if (recorded !== undefined) return recorded;
     if (history.length - this.#uncounted >= ACTIONS_MAX) throw this.invalid(ENDLESS);
     const action = { input, reply: null };
@@ -211,12 +204,15 @@ function* react({ start, upon }: Program, handler: string, context: Context, cau
   if (cause.kind === 'start') generator = start?.(context, undefined);
   else if (cause.kind === 'indication') generator = upon?.[handler]?.(context, unpack(cause.indication));
   else
-    generator = upon?.[handler]?.(context, copy(cause.call.payload), { from: cause.from, result: copy(cause.result) });
+    generator = upon?.[handler]?.(context, copyData(cause.call.payload), {
+      from: cause.from,
+      result: copyData(cause.result),
+    });
   const isValid = generator === undefined || typeof (generator as Waiting<unknown>)?.next === 'function';
   mustBe(isValid, `'${handler}' to be a generator, or to return a call or nothing`, generator);
   const value = generator === undefined ? undefined : yield* generator as Waiting<unknown>;
   if (cause.kind !== 'call') return undefined;
-  return value === undefined ? cause.result : value;
+  return value === undefined ? copyData(cause.result) : value;
 }
 
 /** Names a task in reports. */
@@ -243,7 +239,13 @@ export function mayHaveWritten(
   return !definition || (has(definition.on, handler) && !promisesNoEffect(reply && partReply(reply)));
 }
 
+const payloadOf = ({ part, payload }: Wait): unknown => (part === undefined ? copyData(payload) : unpack(payload));
+const decoded = (input: Action['input']): object =>
+  'handler' in input ? { ...input, payload: payloadOf(input) } : input.map((part) => copyData(part));
+
+/** A copy of the state may have lost null prototypes, which the fingerprint ignores. Equal values may differ in their bytes. */
+const isSameInput = (a: Action['input'], b: Action['input']): boolean =>
+  fingerprint(a) === fingerprint(b) || isSameValue(decoded(a), decoded(b));
+
 const textOf = (input: Action['input']): string =>
-  'handler' in input
-    ? `${nameOf(input)}(${preview(input.part === undefined ? input.payload : unpack(input.payload))}) at [${input.members}]`
-    : preview(input);
+  'handler' in input ? `${nameOf(input)}(${preview(payloadOf(input))}) at [${input.members}]` : preview(decoded(input));

@@ -2,7 +2,9 @@
 import { type Answered, preview, TroupeError } from '@troupe/protocol';
 import { copyValue } from '@troupe/protocol/internal';
 import { plainCopy } from '@troupe/state-machine';
-import { afterWrite, copy, failed, type HandlerReply } from './outcome.ts';
+import { carried, failedWithData } from './carried.ts';
+import { afterWrite, type HandlerReply } from './outcome.ts';
+import { copyData, EncodedValue } from './packing.ts';
 import { encode } from './table/values.ts';
 
 /** Synchronous handlers by name. Each receives the state and the payload of a call. */
@@ -16,7 +18,7 @@ export type HandlerTable<State, More extends unknown[] = []> = Record<
 export interface HandlerRequest<Name = string, Payload = unknown> {
   /** The name of the handler. */
   readonly handler: Name;
-  /** Plain data for the handler. */
+  /** The handler's argument, which may be any value that can be stored. */
   readonly payload: Payload;
   /** After this many ticks, a core from `protocol` abandons the request. @default 10000 */
   readonly timeout?: number;
@@ -120,20 +122,21 @@ export function guarded(data: unknown): Guarded {
 /** A table whose types have been checked where it was defined. */
 export type AnyTable = Readonly<Record<string, (state: unknown, payload: unknown, context?: unknown) => unknown>>;
 
-/** Runs a handler on a copy of its payload, and returns a copy of its result. */
+/** Runs a handler on a copy of its payload, and returns its result in the form that members exchange. */
 export function run(
   table: AnyTable,
-  { data }: Guarded,
+  state: Guarded,
   call: HandlerRequest,
   context?: unknown,
-  copyResult: (result: unknown) => unknown = copy,
+  copyResult?: (result: unknown) => unknown,
 ): HandlerReply {
   const { handler, payload } = call;
   try {
     if (!has(table, handler)) throw unknownHandler(handler, table);
-    return { value: copyResult(table[handler]?.(data, copy(payload), context)) };
+    const result = table[handler]?.(state.data, copyData(payload), context);
+    return { value: copyResult === undefined ? carried(result, 'result', state) : copyResult(result) };
   } catch (error) {
-    return failed(error, handler);
+    return failedWithData(error, handler);
   }
 }
 
@@ -141,7 +144,8 @@ export function run(
  * Runs a handler that changes the state.
  *
  * @param checked receives the reply that the record's checksum covers. That is a plain copy of the result, even if the
- * caller gets an error for a part that the copy drops. The logs of every release then replay with the same checksums.
+ * caller gets an error for a part that the copy drops, and an error for a result that has no plain copy. The logs of every
+ * release then replay with the same checksums.
  * @throws TROUPE_UNKNOWN_HANDLER, because a member that skipped a stored call would diverge
  */
 export function runWrite(
@@ -154,11 +158,14 @@ export function runWrite(
   const { handler } = call;
   if (!has(table, handler)) throw unknownHandler(handler, table);
   let result: { readonly value: unknown } | undefined;
-  const reply = run(table, state, call, context, (value) => copy((result = { value }).value));
+  const reply = run(table, state, call, context, (value) => carried((result = { value }).value, 'result'));
   const plain = 'error' in reply && result !== undefined ? plainCopyOrNull(result.value) : null;
-  checked.push(plain === null ? reply : { value: plain.copy });
+  const isEncoded = 'value' in reply && reply.value instanceof EncodedValue;
+  checked.push(isEncoded ? NOT_PLAIN : plain === null ? reply : { value: plain.copy });
   return afterWrite(reply);
 }
+
+const NOT_PLAIN: HandlerReply = { error: { code: 'TROUPE_NOT_PLAIN_DATA', kind: 'invalid', message: '', data: {} } };
 
 function plainCopyOrNull(value: unknown): ReturnType<typeof plainCopy> {
   try {

@@ -15,10 +15,9 @@ import {
 import { CopyingPort, needsCopies, problemIn, reportProblem } from '@troupe/protocol/internal';
 import { has, isObject, mustBe } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
-import { unpack } from './part-values.ts';
+import { pack, unpack } from './packing.ts';
 import type { Part, Round, Step, Task } from './state.ts';
 import { PARTS_FORMAT } from './stored-parts.ts';
-import { pack } from './table/values.ts';
 
 /** The host reaches a part with this handler and the payload `{ name, request }`, and receives the part's reply. */
 export const PART_REQUEST = 'troupe/part';

@@ -15,6 +15,7 @@ import {
   startQueued,
   startTask,
 } from './caller.ts';
+import { readableAnswers } from './carried.ts';
 import { checksumOf } from './checksums.ts';
 import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Tables, Testable } from './definition.ts';
 import {
@@ -303,7 +304,7 @@ function release(step: Step, items: Held): boolean {
     } else if (held.to === step.state.self) onAnswers(step, held.to, held.message);
     else
       for (const page of pagesOf(held.message.answers, ({ reply }) => reply))
-        step.out.send(held.to, { ...held.message, answers: page });
+        step.out.send(held.to, { ...held.message, answers: readableAnswers(step.state, page) });
   }
   return hasCauses;
 }

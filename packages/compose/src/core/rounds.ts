@@ -1,9 +1,10 @@
 /** Starts and removes rounds. A round is a call, a sleep or a condition that a generator waits for, or a `send`. */
 import type { NodeId, Ticks } from '@troupe/protocol';
 import { reportProblem } from '@troupe/protocol/internal';
+import { carried } from './carried.ts';
 import { mustBe } from './handlers.ts';
 import { enqueue } from './messages.ts';
-import { copy, failed, type HandlerReply } from './outcome.ts';
+import { failed, type HandlerReply } from './outcome.ts';
 import { ABANDON, callPart, deferPartRequest } from './parts.ts';
 import type { Answer, Held, Round, Step, Task, Wait, WaitTests } from './state.ts';
 import { encode } from './table/values.ts';
@@ -67,7 +68,7 @@ export function evaluate(
     const value = (tests as Required<WaitTests>).condition(...states);
     const isUnchanged = before === undefined || before.join() === encode(states, 'state').join();
     mustBe(isUnchanged, 'the condition of until to leave the state as it is. Change it in writes', 'a change');
-    return value ? { value: copy(value) } : undefined;
+    return value ? { value: carried(value, 'result') } : undefined;
   } catch (error) {
     return failed(error, 'until');
   }

@@ -1,7 +1,9 @@
 /** Collects the replies of a call with `where` or `same`. */
+import { decodeValue, isSameValue } from '@troupe/codec';
 import { fingerprint, type NodeId } from '@troupe/protocol';
 import { mustBe } from './handlers.ts';
-import { copy, failed, type HandlerReply } from './outcome.ts';
+import { failed, type HandlerReply } from './outcome.ts';
+import { bytesOf, copyData } from './packing.ts';
 import type { Round, RoundResult, WaitTests } from './state.ts';
 
 /** Adds a reply to the round. Returns the round's result, or undefined while it needs more replies. */
@@ -15,7 +17,7 @@ export function countTested(
   const groups = (round.groups ??= new Map<string, NodeId[]>());
   let reply = given;
   try {
-    const key = 'value' in reply ? groupOf(copy(reply.value), from, tests as WaitTests) : undefined;
+    const key = 'value' in reply ? groupOf(round, copyData(reply.value), from, tests as WaitTests) : undefined;
     if (key !== undefined) groups.set(key, [...(groups.get(key) ?? []), from]);
   } catch (error) {
     // A malformed reply can make a test throw, and must not end the call while the others can still make a quorum.
@@ -51,9 +53,17 @@ const largestGroup = ({ groups }: Round): NodeId[] =>
   groups?.values().reduce((most, group) => (group.length > most.length ? group : most), []) ?? [];
 
 /** Returns undefined for a reply that does not count. */
-function groupOf(value: unknown, from: NodeId, { where, same }: WaitTests): string | undefined {
+function groupOf(round: Round, value: unknown, from: NodeId, { where, same }: WaitTests): string | undefined {
   const verdict = where === undefined || where(value, from);
   // A promise is truthy, so an asynchronous check of a signature would accept every reply.
   mustBe(!(verdict instanceof Promise), "'where' to be synchronous", 'a promise');
-  return verdict ? fingerprint(same?.(value, from)) : undefined;
+  return verdict ? keyOf(round, same?.(value, from)) : undefined;
+}
+
+/** Returns the key of the group whose replies have given this result of `same`. */
+function keyOf(round: Round, result: unknown): string {
+  if (typeof result !== 'object' || result === null) return fingerprint(result);
+  const results = (round.sameResults ??= []);
+  const at = results.findIndex((bytes) => isSameValue(decodeValue(bytes), result));
+  return `#${at === -1 ? results.push(bytesOf(result, 'result of same')) - 1 : at}`;
 }

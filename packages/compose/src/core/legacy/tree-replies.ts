@@ -1,13 +1,14 @@
 /**
- * The reply to a write as release 0.7 packs it. A checkpoint of PBFT includes recent replies, and replicas compare its
- * bytes, so this form is used until every replica runs a later release.
+ * The reply to a write on PBFT that lacks `keepsGraph`, as the calls of earlier releases may. A checkpoint includes recent
+ * replies, and replicas compare its bytes, so a replay must give the same form.
  */
 import { instanceParts, isInstance } from '@troupe/protocol';
 import { plainCopy } from '@troupe/state-machine';
-import { encode, type pack } from '../table/values.ts';
+import type { Packed } from '../packing.ts';
+import { encode } from '../table/values.ts';
 
 /** Like `pack`, but plain data loses its shared objects and holes. @throws TROUPE_NOT_PLAIN_DATA */
-export function packAsTree(value: unknown, root: string): ReturnType<typeof pack> {
+export function packAsTree(value: unknown, root: string): Packed {
   const plain = plainCopy(value);
   return plain === null || holdsBuffer(value) ? encode(value, root) : plain;
 }

@@ -4,7 +4,7 @@
  * A check encodes the state before and after the read. That cost grows with the state, so each handler has a budget of
  * bytes, and its other reads are not checked. The comparison of members finds a change that such a read has made.
  */
-import { TroupeError } from '@troupe/protocol';
+import { type ErrorKind, TroupeError } from '@troupe/protocol';
 import { isBuiltIn, isRecord } from '@troupe/protocol/internal';
 import { atOnce } from '@troupe/state-machine';
 import { finishScansNow, type TableState } from './table-state.ts';
@@ -47,7 +47,8 @@ export function checkedRead<T>(state: TableState, handler: string, read: () => T
     if (areEqual(bytes, prefixOf(state.data, limit).bytes)) return;
     byHandler.set(handler, Infinity);
     const changed = state.data;
-    if (!isWhole) throw changedBy(handler, 'changed the state of a member, which is too large to restore');
+    if (!isWhole)
+      throw changedBy(handler, 'changed the state of a member, which is too large to restore', 'outcome-unknown');
     state.data = atOnce(decodeInTurns(bytes));
     if (!areEqual(structureOf(state.data), structureOf(changed))) throw changedBy(handler, 'tried to change the state');
   };
@@ -58,9 +59,9 @@ export function checkedRead<T>(state: TableState, handler: string, read: () => T
   }
 }
 
-function changedBy(handler: string, effect: string): TroupeError {
+function changedBy(handler: string, effect: string, kind: ErrorKind = 'failed'): TroupeError {
   const message = `The read '${handler}' ${effect}. Move it to 'on', or change a copy, such as the result of toSorted().`;
-  return new TroupeError('TROUPE_PROTOCOL_HANDLER_FAILED', message, { data: { handler } });
+  return new TroupeError('TROUPE_PROTOCOL_HANDLER_FAILED', message, { kind, data: { handler } });
 }
 
 function areEqual(a: ArrayLike<unknown>, b: ArrayLike<unknown>): boolean {
