@@ -6,7 +6,8 @@ import { describe, expect, it } from 'vitest';
 import { until } from '../until.ts';
 import { Hasty, Payer, Porter, Shelf, Vault } from './fixtures/asks.ts';
 
-const stored = (snapshot: SystemSnapshot): SystemSnapshot => decodeSnapshot(encodeSnapshot(snapshot));
+const stored = (snapshot: SystemSnapshot): SystemSnapshot =>
+  decodeSnapshot(encodeSnapshot(snapshot, { allowSuspended: true }));
 const named = async <R>(system: System, name: string): Promise<R> => (await system.whereis<R>(name)) as R;
 
 for (const [host, nodes, here, there] of [

@@ -11,7 +11,8 @@ import { endingFrom } from './fixtures/simulated-end.ts';
 type KeeperRef = RefOf<typeof Keeper>;
 
 /** Encodes and decodes a snapshot. */
-const stored = (snapshot: SystemSnapshot): SystemSnapshot => decodeSnapshot(encodeSnapshot(snapshot));
+const stored = (snapshot: SystemSnapshot): SystemSnapshot =>
+  decodeSnapshot(encodeSnapshot(snapshot, { allowSuspended: true }));
 
 async function snapshotAfter(nodes: number, program: (system: System) => Promise<unknown>): Promise<SystemSnapshot> {
   await using system = await createSystem({ nodes, logLevel: 'fatal' });

@@ -39,9 +39,52 @@ export function isInstance(value: object): boolean {
 /** Returns the name and data of a value for which `isInstance` holds. @throws Any error of the `encode` function. */
 export function instanceParts(value: object): InstanceParts {
   const parts = placeholders.get(value);
-  if (parts !== undefined) return parts;
+  return parts ?? active?.partsOf(value) ?? encodeInstance(value);
+}
+
+function encodeInstance(value: object): InstanceParts {
   const { name, codec } = classOf(Object.getPrototypeOf(value) as object) as Registration;
   return { name, data: (codec as ClassCodec<object, unknown>).encode(value) };
+}
+
+/** Set only during a synchronous call. */
+let active: EncodedInstances | undefined;
+
+/** Remembers the data of instances, so that a value can be traversed several times with one `encode` call for each. */
+export class EncodedInstances {
+  readonly #onEncoded: () => void;
+  #parts: Map<object, InstanceParts> | undefined = undefined;
+
+  /** @param onEncoded called after each `encode` call */
+  constructor(onEncoded: () => void) {
+    this.#onEncoded = onEncoded;
+  }
+
+  /** Calls `traverse`, in which `instanceParts` uses this memory. The instances must not change between calls. */
+  during<R>(traverse: () => R): R {
+    const outer = active;
+    active = this;
+    try {
+      return traverse();
+    } finally {
+      active = outer;
+    }
+  }
+
+  partsOf(value: object): InstanceParts {
+    let parts = this.#parts?.get(value);
+    if (parts !== undefined) return parts;
+    // The function may itself copy or encode an instance, and change it in between.
+    active = undefined;
+    try {
+      parts = encodeInstance(value);
+    } finally {
+      active = this;
+    }
+    (this.#parts ??= new Map()).set(value, parts);
+    this.#onEncoded();
+    return parts;
+  }
 }
 
 /** Returns a new instance, or a placeholder if the class is not registered. @throws Any error of the `decode` function. */

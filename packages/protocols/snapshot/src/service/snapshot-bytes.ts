@@ -1,6 +1,15 @@
 /** Serializes snapshots of actor systems and of protocol cores. */
 
-import { mustBeRecorded, mustBeSnapshot, recordedOf, relocated, type SystemSnapshot, snapshotOf } from '@troupe/actors';
+import {
+  mustBeRecorded,
+  mustBeRestorable,
+  mustBeSnapshot,
+  outlineOf,
+  recordedOf,
+  relocated,
+  type SystemSnapshot,
+  snapshotOf,
+} from '@troupe/actors';
 import { nodeInspector } from '@troupe/actors/internal';
 import { type GlobalSnapshot, openSnapshot, sealSnapshot } from '../index.ts';
 import { currentCheckoutUrl, currentModuleUrl } from './moved-modules.ts';
@@ -10,12 +19,19 @@ const inspector = nodeInspector();
 /**
  * Serializes a snapshot, with a format version and a checksum.
  *
+ * @param options.allowSuspended also serializes a system snapshot that cannot be restored, for inspection
+ * @throws TROUPE_SNAPSHOT_SUSPENDED if a restore could not continue one of its actors
  * @throws TROUPE_SNAPSHOT_INVALID, TROUPE_VALUE_REFUSED
  */
-export function encodeSnapshot(snapshot: SystemSnapshot | GlobalSnapshot): Uint8Array {
+export function encodeSnapshot(
+  snapshot: SystemSnapshot | GlobalSnapshot,
+  options?: { readonly allowSuspended?: boolean },
+): Uint8Array {
   if (typeof snapshot === 'object' && snapshot !== null && 'parts' in snapshot)
     return sealSnapshot(snapshot, 'cores', inspector);
-  return sealSnapshot(recordedOf(snapshot, inspector), 'system', inspector);
+  const recorded = recordedOf(snapshot, inspector);
+  if (options?.allowSuspended !== true) mustBeRestorable(snapshot);
+  return sealSnapshot(recorded, 'system', inspector);
 }
 
 /**
@@ -24,7 +40,9 @@ export function encodeSnapshot(snapshot: SystemSnapshot | GlobalSnapshot): Uint8
  * @throws TROUPE_SNAPSHOT_BYTES, TROUPE_SNAPSHOT_INVALID
  */
 export function decodeSnapshot(bytes: Uint8Array): SystemSnapshot {
-  return withModules(mustBeSnapshot(snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system')))), currentModuleUrl);
+  const snapshot = snapshotOf(mustBeRecorded(openSnapshot(bytes, 'system')));
+  mustBeSnapshot(outlineOf(snapshot));
+  return withModules(snapshot, currentModuleUrl);
 }
 
 /**
@@ -50,6 +68,6 @@ export function relocateSnapshot(snapshot: SystemSnapshot, moved: (url: string) 
 }
 
 function withModules(snapshot: SystemSnapshot, current: (url: string) => string): SystemSnapshot {
-  const urls = snapshot.definitions.map(({ key }) => key.slice(0, key.lastIndexOf('#')));
+  const urls = outlineOf(snapshot).definitions.map(({ key }) => key.slice(0, key.lastIndexOf('#')));
   return urls.some((url) => current(url) !== url) ? relocated(snapshot, current, inspector) : snapshot;
 }

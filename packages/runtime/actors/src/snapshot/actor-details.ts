@@ -30,6 +30,8 @@ export interface ActorDetails {
   readonly timerSerial?: number;
   /** The `mailbox.overflow` option of its spawn. */
   readonly overflow?: OverflowRule;
+  /** Set if its handler was suspended and its definition had no `resume`. Releases before 0.9 do not record it. */
+  readonly lacksResume?: true;
 }
 
 /** @internal */

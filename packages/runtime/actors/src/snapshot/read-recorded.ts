@@ -24,15 +24,19 @@ import type {
 export type Contents = Pick<SystemSnapshot, 'definitions' | 'actors' | 'channels' | 'suspended' | 'details'>;
 type Channel = ChannelOfNodes & { readonly messages: MessageInFlight[] };
 
-/**
- * @param offerNow maps the receptionist keys that routers follow
- * @throws TROUPE_SNAPSHOT_INVALID
- */
-export function readContents(recorded: RecordedSnapshot, offerNow?: (key: string) => string): Contents {
+interface ReadOptions {
+  /** Maps the receptionist keys that routers follow. */
+  readonly offerNow?: (key: string) => string;
+  /** Whether to read a large actor from its [outline](./outline.ts). */
+  readonly usesOutlines?: boolean;
+}
+
+/** @throws TROUPE_SNAPSHOT_INVALID */
+export function readContents(recorded: RecordedSnapshot, options: ReadOptions = {}): Contents {
   const reader = new Reader(recorded);
   for (const node of recorded.nodes) {
     try {
-      reader.read(node, offerNow);
+      reader.read(node, options);
     } catch (cause) {
       throw invalid(`the data recorded by ${node.name}`, 'records of actors and messages', 'something else', cause);
     }
@@ -52,10 +56,11 @@ class Reader {
     this.recorded = recorded;
   }
 
-  read({ name, definitions, pieces }: RecordedNode, offerNow?: (key: string) => string): void {
+  read({ name, definitions, pieces }: RecordedNode, { offerNow, usesOutlines }: ReadOptions): void {
     for (const definition of definitions)
       if (!this.definitions.has(definition.key)) this.definitions.set(definition.key, definition);
-    for (const record of recordsOf(pieces, new RecordedAddresses(this.recorded.names, definitions, offerNow))) {
+    const addresses = new RecordedAddresses(this.recorded.names, definitions, offerNow);
+    for (const record of recordsOf(pieces, addresses, usesOutlines)) {
       if ('channel' in (record as object)) this.takeMessage(name, record as FlightRecord);
       else this.takeActor(name, definitions, record as ActorRecord);
     }

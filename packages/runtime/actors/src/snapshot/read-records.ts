@@ -1,10 +1,18 @@
 /** Decodes the pieces that a `RecordWriter` produced. Records are yielded in the order in which they were completed. */
 
 import { Decoder, type ReferenceHook } from '@troupe/codec';
+import { EncodedRecord, OUTLINE_VERSION } from './outline.ts';
 import { isArrayBuffer, type Piece, type RecordPart } from './record-writer.ts';
 
-/** @throws TROUPE_FRAME_MALFORMED, TypeError */
-export function* recordsOf(pieces: Iterable<Piece>, references: ReferenceHook): Iterable<unknown> {
+/**
+ * @param usesOutlines whether to yield the outline of a record that has one, with an `EncodedRecord` as its state
+ * @throws TROUPE_FRAME_MALFORMED, TypeError
+ */
+export function* recordsOf(
+  pieces: Iterable<Piece>,
+  references: ReferenceHook,
+  usesOutlines = false,
+): Iterable<unknown> {
   const decoder = new Decoder({ references });
   const parts = new Map<number, Uint8Array[]>();
   for (const { bytes, ends } of pieces) {
@@ -18,8 +26,14 @@ export function* recordsOf(pieces: Iterable<Piece>, references: ReferenceHook): 
         if (before === undefined) parts.set(record.of, [new Uint8Array(record.part)]);
         else before.push(new Uint8Array(record.part));
       } else {
-        const whole = joined(parts.get(record.of) ?? []);
-        parts.delete(record.of);
+        const { of, outline } = record;
+        const own = parts.get(of) ?? [];
+        parts.delete(of);
+        if (usesOutlines && outline?.version === OUTLINE_VERSION && outline.refs instanceof Map) {
+          yield { ...outline.record, state: new EncodedRecord(own, outline.refs) };
+          continue;
+        }
+        const whole = joined(own);
         yield new Decoder({ references }).decode(whole, 0, whole.length);
       }
     }
@@ -34,7 +48,7 @@ function isPart(record: unknown): record is RecordPart {
   throw new TypeError('a record part that is not an ArrayBuffer');
 }
 
-function joined(parts: readonly Uint8Array[]): Uint8Array {
+export function joined(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((sum, { length }) => sum + length, 0));
   let at = 0;
   for (const part of parts) {

@@ -98,7 +98,15 @@ function withMovedOffers(recorded: RecordedSnapshot, offerNow: (key: string) => 
     return now;
   };
   const { kind, version, id, takenAt, nodes, identityPrefixes } = snapshotOf(recorded);
-  const snapshot = { kind, version, id, takenAt, nodes, identityPrefixes, ...readContents(recorded, move) };
+  const snapshot = {
+    kind,
+    version,
+    id,
+    takenAt,
+    nodes,
+    identityPrefixes,
+    ...readContents(recorded, { offerNow: move }),
+  };
   const moveInFlight = (each: MessageInFlight): MessageInFlight => {
     if (each.type !== 'control' || !['offer', 'withdraw', 'spawn'].includes(each.op)) return each;
     const message = { ...(each.message as { key: string; offer?: string; url?: string }) };

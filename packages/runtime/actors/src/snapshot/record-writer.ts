@@ -4,7 +4,10 @@
  */
 
 import { Encoder, type ReferenceHook, type ValueInspector } from '@troupe/codec';
-import { isBuiltIn } from '@troupe/protocol/internal';
+import { isTroupeError } from '@troupe/protocol';
+import { EncodedInstances, isBuiltIn } from '@troupe/protocol/internal';
+import type { ActorRecord } from './actor-record.ts';
+import { type Outline, OutlineWriter } from './outline.ts';
 
 /** The size of a piece. It fits in a ring buffer of the default size, so it need not go through a MessagePort. */
 const PIECE_BYTES = 24 * 1024;
@@ -15,6 +18,11 @@ const RECORDS_MAX = 2_048;
 
 /** The size of a part. Two parts and their framing fill a piece. */
 const PART_BYTES = PIECE_BYTES / 2 - REST_BYTES / 2;
+/**
+ * The bytes that the encoder of a split record writes at a time. It writes a value of up to an eighth of that in one
+ * attempt, and a larger one member by member.
+ */
+const ENCODED_BYTES = 4 * PART_BYTES;
 /** The size limit for values that cannot be split, such as a string or an ArrayBuffer. */
 const LEAF_BYTES_MAX = 2 ** 32;
 
@@ -22,6 +30,7 @@ const LEAF_BYTES_MAX = 2 ** 32;
 export interface RecordPart {
   readonly part: ArrayBuffer | undefined;
   readonly of: number;
+  readonly outline?: Outline;
 }
 
 /** An incremental write. Each step writes one part. */
@@ -42,6 +51,11 @@ export interface SentPiece {
   readonly ends: ArrayBuffer;
 }
 
+interface PartEncoder {
+  readonly encoder: Encoder;
+  readonly outlines: OutlineWriter;
+}
+
 type SendPiece = (piece: Piece) => void;
 
 /** A core's state must survive cloning, so it may keep a frame together with views of its parts, as PBFT does. */
@@ -55,15 +69,20 @@ export class RecordWriter {
   private readonly encoder: Encoder;
   /** The number of records that were split into parts. */
   private parted = 0;
+  /** Whether the last record exceeded a piece. The next one is then split without an attempt to fit it in one. */
+  private wasLarge = false;
   /** A pool of encoders for split records. */
-  private readonly spare: Encoder[] = [];
+  private readonly spare: PartEncoder[] = [];
+  private readonly onEncoded: () => void;
   private send: SendPiece = () => {};
   private readonly buffer = new Uint8Array(PIECE_BYTES);
   private at = 0;
   private readonly ends = new Uint32Array(RECORDS_MAX);
   private records = 0;
 
-  constructor(inspector: ValueInspector, references: ReferenceHook) {
+  /** @param onEncoded called after each call of a registered class's `encode`, which runs once for each instance */
+  constructor(inspector: ValueInspector, references: ReferenceHook, onEncoded: () => void = () => {}) {
+    this.onEncoded = onEncoded;
     this.inspector = inspector;
     this.references = references;
     this.encoder = new Encoder({ inspector, references, root: 'actor' });
@@ -79,6 +98,7 @@ export class RecordWriter {
     this.at = 0;
     this.records = 0;
     this.parted = 0;
+    this.wasLarge = false;
   }
 
   /** @throws TROUPE_VALUE_REFUSED */
@@ -94,8 +114,11 @@ export class RecordWriter {
    * @throws TROUPE_VALUE_REFUSED, which the steps may also throw
    */
   writeInSteps(record: object, inParts = false): Steps | undefined {
-    if (!inParts && this.put(record)) return undefined;
-    return this.writeParts(record, this.parted++);
+    const instances = new EncodedInstances(this.onEncoded);
+    const isSplit = inParts || this.wasLarge;
+    this.wasLarge = false;
+    if (!isSplit && instances.during(() => this.put(record))) return undefined;
+    return this.writeParts(record, this.parted++, instances);
   }
 
   private fits(record: object): boolean {
@@ -121,19 +144,43 @@ export class RecordWriter {
     return this.fits(record);
   }
 
-  private *writeParts(record: object, of: number): Steps {
-    const { inspector, references } = this;
-    const encoder = this.spare.pop() ?? new Encoder({ inspector, references, root: 'actor', maxBytes: LEAF_BYTES_MAX });
+  private *writeParts(record: object, of: number, instances: EncodedInstances): Steps {
+    const { encoder, outlines } = this.spare.pop() ?? this.newPartEncoder();
     encoder.reset();
     encoder.memory.allowsOverlap = isOfCore(record);
-    for (const { buffer } of encoder.encodeInParts(record, PART_BYTES)) {
+    outlines.begin(record);
+    const encoded = encoder.encodeInParts(record, ENCODED_BYTES);
+    const step = (): IteratorResult<Uint8Array<ArrayBuffer>, void> => instances.during(() => encoded.next());
+    let size = 0;
+    for (let next = step(); !next.done; next = step()) {
+      const { buffer } = next.value;
+      size += buffer.byteLength;
       for (let at = 0; at < buffer.byteLength; at += PART_BYTES) {
         this.put({ part: buffer.slice(at, at + PART_BYTES), of });
         yield;
       }
     }
-    this.spare.push(encoder);
-    this.put({ part: undefined, of });
+    this.wasLarge = size > PIECE_BYTES;
+    const outline = outlines.finish(record as ActorRecord);
+    this.spare.push({ encoder, outlines });
+    if (outline === undefined || !instances.during(() => this.putOutline(of, outline)))
+      this.put({ part: undefined, of });
+  }
+
+  /** Ends a split record. @returns false if the outline is too large, or nests its argument too deeply */
+  private putOutline(of: number, outline: Outline): boolean {
+    try {
+      return this.put({ part: undefined, of, outline });
+    } catch (error) {
+      if (isTroupeError(error, 'TROUPE_VALUE_REFUSED')) return false;
+      throw error;
+    }
+  }
+
+  private newPartEncoder(): PartEncoder {
+    const outlines = new OutlineWriter(this.references);
+    const options = { inspector: this.inspector, references: outlines, root: 'actor', maxBytes: LEAF_BYTES_MAX };
+    return { encoder: new Encoder(options), outlines };
   }
 
   flush(): void {

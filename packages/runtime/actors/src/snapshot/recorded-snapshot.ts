@@ -6,6 +6,7 @@
 import type { IdentityPrefixes } from '../naming/routee-identities.ts';
 import type { ChildPolicy } from '../supervision/policy.ts';
 import type { NodeOrder } from './actor-details.ts';
+import { isEncodedRecord } from './outline.ts';
 import { type Contents, readContents } from './read-recorded.ts';
 import type { Piece } from './record-writer.ts';
 import {
@@ -40,17 +41,39 @@ export interface RecordedNode extends NodeSnapshot {
   readonly pieces: readonly Piece[];
   /** Absent if the records have it, or if a release before 0.6 recorded the node. */
   readonly order?: NodeOrder | undefined;
+  /** Whether an actor is suspended. It is absent if only the records show that. */
+  readonly hasSuspended?: boolean | undefined;
 }
 
 /** The encoded form from which each snapshot was created. */
 const origins = new WeakMap<SystemSnapshot, RecordedSnapshot>();
 /** The snapshots whose contents have been accessed, and so may have been modified in place. */
 const accessed = new WeakSet<SystemSnapshot>();
+/** The contents that `outlineOf` has read. */
+const outlines = new WeakMap<SystemSnapshot, Contents>();
 
 /** Returns the encoded form of a snapshot, or undefined if the application built the snapshot itself. */
 export const originOf = (snapshot: SystemSnapshot): RecordedSnapshot | undefined => origins.get(snapshot);
 /** Whether the snapshot is certain to still match its encoded form. */
 export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !accessed.has(snapshot);
+
+/**
+ * Returns the snapshot with its large actors [in outline](./outline.ts), unless the application may have modified it.
+ * It does not count as an access. The result must not reach the application.
+ *
+ * @throws TROUPE_SNAPSHOT_INVALID
+ */
+export function outlineOf(snapshot: SystemSnapshot): SystemSnapshot {
+  const recorded = originOf(snapshot);
+  if (recorded === undefined || !isAsRecorded(snapshot)) return snapshot;
+  const contents = outlines.get(snapshot) ?? readContents(recorded, { usesOutlines: true });
+  outlines.set(snapshot, contents);
+  const { kind, version, id, takenAt, nodes, identityPrefixes } = snapshot;
+  const outline = { kind, version, id, takenAt, nodes, identityPrefixes, ...contents };
+  origins.set(outline, recorded);
+  accessed.add(outline);
+  return outline;
+}
 
 /**
  * Wraps an encoded snapshot in a `SystemSnapshot` that is decoded on first access. That access throws
@@ -61,7 +84,11 @@ export function snapshotOf(recorded: RecordedSnapshot): SystemSnapshot {
   let read: Contents | undefined;
   const contents = (): Contents => {
     accessed.add(snapshot);
-    return (read ??= readContents(recorded));
+    if (read !== undefined) return read;
+    const outline = outlines.get(snapshot);
+    outlines.delete(snapshot);
+    const isWhole = outline?.actors.every(({ state }) => !isEncodedRecord(state)) === true;
+    return (read = isWhole ? outline : readContents(recorded));
   };
   const snapshot: SystemSnapshot = {
     kind,

@@ -32,6 +32,7 @@ import { RecordedRefs } from './recorded-refs.ts';
 import { Resumptions, waitsForRuntime } from './resumptions.ts';
 import { type AbortReason, channelOf, type Marker, type SnapshotMessage } from './snapshot-control.ts';
 import { Snapshots } from './snapshots.ts';
+import { heartbeat } from './unwatched.ts';
 
 /** The limits of one slice of the sweep, in actors and in milliseconds. */
 const SLICE_ACTORS = 256;
@@ -71,12 +72,18 @@ export class RecordingTools {
   readonly refs: RecordedRefs;
   readonly out: RecordWriter;
   readonly asks: AskNumbers;
+  /** How many instances of registered classes have been encoded. Each can take long, however few bytes it has. */
+  instances = 0;
 
   constructor(kernel: Kernel, marker: Marker) {
     this.nodes = new NodeNumbers(kernel, marker);
     this.asks = new AskNumbers(kernel, this.nodes);
     this.refs = new RecordedRefs(kernel, this.nodes);
-    this.out = new RecordWriter(kernel.host.inspector, this.refs);
+    this.out = new RecordWriter(kernel.host.inspector, this.refs, () => {
+      this.instances++;
+      // Each call of a class's `encode` gets the whole `hangTimeout`.
+      heartbeat(kernel);
+    });
   }
 }
 
@@ -110,6 +117,7 @@ export class Recording {
   private instant: Milliseconds = 0;
   private pieces = 0;
   private hasVersions = false;
+  private hasSuspended = false;
 
   constructor(kernel: Kernel, marker: Marker, bit: number, tools: RecordingTools) {
     this.kernel = kernel;
@@ -189,6 +197,7 @@ export class Recording {
       const waiting = this.snapshots.waitingFor(cell, bit);
       const record = this.shown(recordOf(cell, definition, waiting, tools.asks, this.instant));
       this.hasVersions ||= record.version !== undefined;
+      this.hasSuspended ||= record.suspended !== undefined;
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
       // The write may have flushed a piece that exceeded the size limit and aborted the snapshot. Nothing would finish
       // the copy.
@@ -344,8 +353,9 @@ export class Recording {
       const cell = this.next();
       if (cell === undefined) break;
       if ((cell.marks & bit) === 0) continue;
+      const { instances } = tools;
       this.snapshots.record(cell);
-      if (tools.out.written - writtenAtClockRead < BYTES_PER_CLOCK_READ) continue;
+      if (tools.out.written - writtenAtClockRead < BYTES_PER_CLOCK_READ && tools.instances === instances) continue;
       writtenAtClockRead = tools.out.written;
       if (kernel.host.clock.now() > until) break;
     }
@@ -384,6 +394,7 @@ export class Recording {
       stamp: this.stamp,
       order: this.order,
       hasVersions: this.hasVersions,
+      hasSuspended: this.hasSuspended,
       prefixes: this.kernel.use(RouteeIdentities).prefixesOf(this.kernel.index),
     });
     this.snapshots.end(this.id);

@@ -10,6 +10,7 @@ import { mustRestart } from '../supervision/supervisor-core.ts';
 import { ActorAddress, actorText, keyOf } from './actor-address.ts';
 import { type ActorDetails, byRank, UNRANKED } from './actor-details.ts';
 import type { InterruptedAsk } from './interruption.ts';
+import type { OutlineRefs } from './outline.ts';
 import {
   type ActorSnapshot,
   type MessageInFlight,
@@ -57,6 +58,8 @@ export interface Body
   > {
   readonly record: 'actor';
   readonly details: ActorDetails;
+  /** Present if the body was planned from an outline, so that its values are in a record that was sent before it. */
+  readonly refs?: OutlineRefs;
   readonly mailbox: readonly (MessageSnapshot | FiredTimer)[];
   /**
    * The remote actors that monitor this one. They are restored first, so that they get the real reason if it stops
@@ -311,7 +314,7 @@ function endedPermanently({ actors, channels }: SystemSnapshot): ReadonlySet<str
 }
 
 /** Separates out the actors whose supervisor is missing, and their descendants. */
-function withSupervisors(actors: readonly ActorSnapshot[]): {
+export function withSupervisors(actors: readonly ActorSnapshot[]): {
   readonly actors: readonly ActorSnapshot[];
   readonly orphans: readonly ActorSnapshot[];
 } {

@@ -19,19 +19,23 @@ import { type ActorAddress, actorText } from './actor-address.ts';
 import { actorsOf } from './actors-of.ts';
 import { mustBeSnapshot } from './check-snapshot.ts';
 import { inOneSystem, unsafeMembers } from './one-system.ts';
+import { isEncodedRecord } from './outline.ts';
+import { joined } from './read-records.ts';
 import { type Piece, RecordWriter } from './record-writer.ts';
 import { type RecordedAddresses, RestoredAddresses } from './recorded-refs.ts';
+import { outlineOf } from './recorded-snapshot.ts';
 import { type NodePlan, type RestorePlan, restorePlan } from './restore-plan.ts';
 import { RestoredActors } from './restored-actors.ts';
 import { Restoring } from './restoring.ts';
 import { prefixesIn } from './saved-prefixes.ts';
 import type { MessageOf } from './snapshot-control.ts';
-import type { ActorSnapshot, DefinitionSnapshot, SuspendedActor, SystemSnapshot } from './system-snapshot.ts';
-
-type WhyStuck = SuspendedActor['why'];
+import { suspendedError, type WhyStuck } from './suspended.ts';
+import type { ActorSnapshot, DefinitionSnapshot, SystemSnapshot } from './system-snapshot.ts';
 
 /** The most actors per control message. */
 const HEADS = 1_024;
+/** The most parts of a record per control message. */
+const PARTS = 64;
 
 /** @throws TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH */
 function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
@@ -52,8 +56,9 @@ function mustFit(snapshot: unknown, nodes: readonly string[]): SystemSnapshot {
  * @throws (rejects) TROUPE_SNAPSHOT_INVALID, TROUPE_SNAPSHOT_MISMATCH, TROUPE_SNAPSHOT_SUSPENDED
  */
 export async function restoreSystem(kernel: Kernel, given: SystemSnapshot, ready?: () => void): Promise<void> {
-  const snapshot = inOneSystem(withoutUnsafeMembers(kernel, mustFit(given, kernel.nodes.all)), kernel.name);
-  kernel.use(RouteeIdentities).restore(prefixesIn(given, snapshot.actors, kernel.nodes.remote !== undefined));
+  const outline = mustFit(outlineOf(given), kernel.nodes.all);
+  const snapshot = inOneSystem(withoutUnsafeMembers(kernel, outline), kernel.name);
+  kernel.use(RouteeIdentities).restore(prefixesIn(outline, snapshot.actors, kernel.nodes.remote !== undefined));
   const { channel } = kernel.use(Restoring);
   const root = kernel.root.cell;
   const plan: RestorePlan = restorePlan(kernel, root === undefined ? 0 : kernel.refs.exportId(root), snapshot);
@@ -141,7 +146,12 @@ async function prepare(
   writer.begin((piece) => pieces.push(piece));
   // Send each piece as soon as it is full, to limit memory use.
   for (const [at, record] of records.entries()) {
-    writer.write(record);
+    if (record.record === 'actor' && isEncodedRecord(record.state)) {
+      const { id, state } = record;
+      for (let first = 0; first < state.parts.length; first += PARTS)
+        await sendControl({ encoded: { id, bytes: joined(state.parts.slice(first, first + PARTS)) } });
+      writer.write({ ...record, argument: undefined, state: undefined, refs: state.refs });
+    } else writer.write(record);
     if (at === records.length - 1) writer.flush();
     for (const piece of pieces.splice(0)) await sendControl({ piece });
   }
@@ -159,29 +169,6 @@ async function onAll(plan: RestorePlan, act: (node: NodePlan) => Promise<unknown
   throw suspendedError(
     all.flatMap(({ actors }) => actors),
     all.flatMap(({ why }) => why),
-  );
-}
-
-const WHEN_IDLE = 'Take the snapshot with { whenIdle: true }.';
-const ADVICE: Readonly<Record<WhyStuck, readonly string[]>> = {
-  'it awaits': [WHEN_IDLE, 'Or define resume for actors that await.'],
-  'it did not await': [WHEN_IDLE, 'Await all work that handlers start.'],
-  'it streams': [WHEN_IDLE],
-  'it stops': [WHEN_IDLE],
-  'it has a storage of its own': [
-    'The simulator has no disks, so it can restore only groups that are stored in memory.',
-  ],
-  'its machine has no snapshot': ['Define snapshot and restore for the state machine of each core.'],
-};
-
-/** @param why the reason for each actor */
-export function suspendedError(actors: readonly string[], why: readonly WhyStuck[]): Error {
-  const all = actors.map((actor, at) => `${actor} (${why[at]})`).join(', ');
-  const advice = new Set(why.flatMap((each) => ADVICE[each]));
-  return actorError(
-    'TROUPE_SNAPSHOT_SUSPENDED',
-    `These actors cannot be restored from the snapshot: ${all}. ${[...advice].join(' ')} Nothing was restored.`,
-    { actors: [...actors], why: [...why] },
   );
 }
 

@@ -33,19 +33,21 @@ import {
   migrateState,
   mustReadVersion,
 } from './changed-code.ts';
+import { invalid } from './check-snapshot.ts';
 import { runnerOf } from './core-record.ts';
 import { interruptionOf } from './interruption.ts';
-import { recordsOf } from './read-records.ts';
+import { withValues } from './outline.ts';
+import { joined, recordsOf } from './read-records.ts';
 import { isPiece, type Piece } from './record-writer.ts';
 import { RestoredRefs } from './recorded-refs.ts';
 import type { Body, ChildElsewhere, Head, PlanRecord, Resent } from './restore-plan.ts';
-import { suspendedError } from './restore-system.ts';
 import { RestoredTies, requeueTimer } from './restored-ties.ts';
 import { RestoredRouters } from './saved-routers.ts';
 import type { MessageOf, RestoreMessage } from './snapshot-control.ts';
 import { restoreMessages } from './snapshot-messages.ts';
 import { Snapshots } from './snapshots.ts';
-import type { DefinitionSnapshot, MessageSnapshot, SuspendedActor } from './system-snapshot.ts';
+import { isStuck, suspendedError } from './suspended.ts';
+import type { DefinitionSnapshot, MessageSnapshot } from './system-snapshot.ts';
 import { heartbeat, unwatched } from './unwatched.ts';
 
 /** The restart reason for an actor that was in the failed state when the snapshot was taken. */
@@ -59,6 +61,8 @@ export class Restoring {
   private heads: Head[] = [];
   private readonly definitions: DefinitionSnapshot[] = [];
   private pieces: Piece[] = [];
+  /** By actor id: the bytes of a record that has an outline. */
+  private readonly encoded = new Map<number, Uint8Array[]>();
   private readonly cells = new Map<number, Cell>();
   private bodies: (readonly [cell: Cell, body: Body, resumeCore: (() => void) | undefined])[] = [];
   private resent: Resent[] = [];
@@ -78,7 +82,7 @@ export class Restoring {
    */
   async prepare(from: number, part: MessageOf<'restore-part'>): Promise<DefinitionSnapshot[]> {
     this.mustBe(from, 'prepare');
-    const { definitions, own, heads, piece } = part;
+    const { definitions, own, heads, piece, encoded } = part;
     if (piece !== undefined && !isPiece(piece)) throw this.kernel.control.malformed(from, 'records');
     const loaded: DefinitionSnapshot[] = [];
     for (const definition of definitions) {
@@ -93,6 +97,7 @@ export class Restoring {
     this.mustResume(heads, part.hasStores === true);
     this.heads.push(...heads);
     if (piece !== undefined) this.pieces.push(piece);
+    if (encoded !== undefined) this.encoded.getOrInsert(encoded.id, []).push(encoded.bytes);
     return loaded;
   }
 
@@ -200,8 +205,8 @@ export class Restoring {
 
   private mustResume(heads: readonly Head[], hasStores: boolean): void {
     const stuck = heads.flatMap((head) => {
-      const why = this.whyStuck(head, hasStores);
-      return why === undefined ? [] : [{ ...head, why }];
+      const { suspended: why, key } = head;
+      return isStuck(why, this.types.get(key)?.spec.resume !== undefined, hasStores) ? [{ ...head, why }] : [];
     });
     if (stuck.length === 0) return;
     const { name: node } = this.kernel;
@@ -209,11 +214,6 @@ export class Restoring {
       stuck.map(({ id, key, name }) => actorText({ node, id, definition: key, name })),
       stuck.map(({ why }) => why),
     );
-  }
-
-  private whyStuck({ suspended, key }: Head, hasStores: boolean): SuspendedActor['why'] | undefined {
-    if (suspended === 'it has a storage of its own' && hasStores) return undefined;
-    return suspended === 'it awaits' && this.types.get(key)?.spec.resume !== undefined ? undefined : suspended;
   }
 
   private resumeFrom(stamp: unknown): void {
@@ -279,7 +279,7 @@ export class Restoring {
         const record = each as PlanRecord;
         if (record.record === 'resent') this.keep(record);
         else if (record.record === 'child') children.push(record);
-        else if (record.record === 'actor') this.fill(this.cells.get(record.id) as Cell, record);
+        else if (record.record === 'actor') this.fill(this.cells.get(record.id) as Cell, this.completed(record));
         else kernel.use(Receptionist).offerHere(record.key, record.actor as unknown as ActorRef);
       }
     } catch (error) {
@@ -288,6 +288,19 @@ export class Restoring {
       throw isTroupeError(cause, 'TROUPE_SNAPSHOT_MISMATCH') ? cause : error;
     }
     return children;
+  }
+
+  /** @throws TROUPE_SNAPSHOT_INVALID */
+  private completed(body: Body): Body {
+    const { id, refs } = body;
+    if (refs === undefined) return body;
+    const parts = this.encoded.get(id) ?? [];
+    this.encoded.delete(id);
+    try {
+      return withValues(body, parts.length === 1 ? (parts[0] as Uint8Array) : joined(parts), refs);
+    } catch (cause) {
+      throw invalid(`the data recorded for ${this.cells.get(id)}`, 'the record of an actor', 'something else', cause);
+    }
   }
 
   private keep(resent: Resent): void {

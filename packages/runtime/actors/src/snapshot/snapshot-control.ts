@@ -48,6 +48,8 @@ export type SnapshotMessage =
       readonly order?: NodeOrder | undefined;
       /** Whether a recorded state has a `version`. */
       readonly hasVersions?: boolean;
+      /** Whether a recorded actor is suspended. Release 0.8 omits it. */
+      readonly hasSuspended?: boolean;
       readonly prefixes?: IdentityPrefixes;
     }
   /** To the initiator: the node cannot complete the snapshot. `of` names the actor, node or limit concerned. */
@@ -115,6 +117,8 @@ export type RestoreMessage =
       /** Whether the members among `heads` can reach their own storage. */
       readonly hasStores?: boolean;
       readonly piece: Piece | undefined;
+      /** The next bytes of an actor's record, as it was recorded. */
+      readonly encoded?: { readonly id: number; readonly bytes: Uint8Array };
     }
   | {
       readonly op: 'restore-create';

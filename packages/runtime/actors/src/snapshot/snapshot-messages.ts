@@ -24,6 +24,10 @@ const head = record([
   ['policy', policy],
   ['behaviours', listOf(text)],
 ]);
+const encoded = record([
+  ['id', isId],
+  ['bytes', (bytes) => ArrayBuffer.isView(bytes)],
+]);
 const order = record([
   ['children', listOf(isCount)],
   [
@@ -64,6 +68,7 @@ export function snapshotMessages(snapshots: Snapshots): MessageSpecs<SnapshotMes
         ['lastId', isCount],
         ['root', isCount],
         ['order', optional(order)],
+        ['hasSuspended', optional(flag)],
         ['prefixes', optional(isPrefixes)],
       ],
       throwsIfBusy: true,
@@ -86,6 +91,7 @@ export function restoreMessages(restoring: Restoring): MessageSpecs<RestoreMessa
         ['own', listOf(text)],
         ['heads', listOf(head)],
         ['piece', optional(object)],
+        ['encoded', optional(encoded)],
       ],
       reply: definitions,
       handle: (from, part) => restoring.prepare(from, part),

@@ -28,6 +28,7 @@ interface Part {
   lastId: number | undefined;
   stamp: unknown;
   order?: NodeOrder | undefined;
+  hasSuspended?: boolean | undefined;
   /** These two are set only in a cluster snapshot. */
   readonly process?: string;
   root?: number;
@@ -105,6 +106,7 @@ export class Taking {
     else if (from === MAIN_NODE) this.root = root;
     part.lastId = lastId;
     part.order = order;
+    part.hasSuspended = done.hasSuspended;
     if (prefixes !== undefined) this.prefixes.set(from, { ...prefixes, node: part.name });
     this.hasVersions ||= hasVersions === true;
     part.stamp = clock === undefined ? undefined : stamp;
