@@ -1,5 +1,6 @@
 /** The actors of the snapshot benchmarks. Worker threads import this module by its URL. */
 import { defineActor, type Ref } from 'troupe';
+import type { Rows } from '../workloads/saved-values.ts';
 
 interface PlayerProtocol {
   meet(peers: readonly Ref<PlayerProtocol>[]): void;
@@ -61,6 +62,11 @@ export const Large = defineActor(import.meta, 'SnapshotLarge', {
     items: new Map(Array.from({ length: entries }, (_, id) => [id, { id, name: `item ${id}` }] as const)),
   }),
   on: { size: ({ items }) => items.size },
+});
+
+export const Holder = defineActor(import.meta, 'SnapshotHolder', {
+  init: () => ({ rows: {} as Rows }),
+  on: { set: (state, rows: Rows) => void (state.rows = rows), size: ({ rows }) => Object.keys(rows).length },
 });
 
 /**

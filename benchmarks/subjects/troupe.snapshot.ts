@@ -1,8 +1,9 @@
 /** Measures `system.snapshot()` and its effect on running actors. Messages found in the snapshot count as handled. */
 import { setTimeout as wait } from 'node:timers/promises';
-import { createSystem, type System } from 'troupe';
-import { encodeSnapshot, messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
+import { createSystem, type RefOf, type System } from 'troupe';
+import { decodeSnapshot, encodeSnapshot, messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
 import type { Bench } from '../harness/outcome.ts';
+import { type Rows, type Saver, savedValues } from '../workloads/saved-values.ts';
 import {
   ACTORS,
   EVERY_MILLISECONDS,
@@ -18,12 +19,13 @@ import {
   SIZE_NODES,
 } from '../workloads/snapshot.ts';
 import type { Prepare } from './subject.ts';
-import { Builder, Large, Metronome, type PlayerRef, type Seen } from './troupe.snapshot.actors.ts';
+import { Builder, Holder, Large, Metronome, type PlayerRef, type Seen } from './troupe.snapshot.actors.ts';
 
 export const snapshot: Readonly<Record<string, Prepare>> = {
   'under-load': underLoad,
   'beside-large': besideLarge,
   'beside-many': besideMany,
+  ...savedValues(inActors),
   ...byName(ACTORS, 'actors', (name, actors) => sized(name, SIZE_NODES, actors, 0)),
   ...byName(NODES, 'nodes', (name, nodes) => sized(name, nodes, SIZE_ACTORS, 0)),
   ...byName(IN_FLIGHT, 'in-flight', (name, messages) => sized(name, SIZE_NODES, SIZE_ACTORS, messages)),
@@ -198,6 +200,29 @@ async function besideLarge(): Promise<Bench> {
   };
 }
 
+/** The actors run on the main thread, as the peers' work does, so that a restore does not include starting threads. */
+async function inActors(all: Rows[]): Promise<Saver> {
+  const system = await createSystem({ nodes: 'inline' });
+  for (const [at, rows] of all.entries())
+    await (await system.spawn(Holder, undefined, { name: `${at}` })).ask.set(rows);
+  return {
+    save: async () => encodeSnapshot(await system.snapshot(PATIENT)),
+    async load(bytes) {
+      const restored = await createSystem({ nodes: 'inline', restore: decodeSnapshot(bytes) });
+      return {
+        async count() {
+          await using _ = restored;
+          let count = 0;
+          for (const at of all.keys())
+            count += (await (await restored.whereis<RefOf<typeof Holder>>(`${at}`))?.ask.size()) ?? 0;
+          return count;
+        },
+      };
+    },
+    close: () => system[Symbol.asyncDispose](),
+  };
+}
+
 async function sized(name: string, nodes: number, actors: number, messages: number): Promise<Bench> {
   const system = await createSystem({ nodes });
   const all = await players(system, actors);
@@ -218,7 +243,10 @@ async function sized(name: string, nodes: number, actors: number, messages: numb
       const sent = actors + messages;
       const handled =
         taken.actors.filter(({ definition }) => definition.endsWith('#SnapshotPlayer')).length + tokens(taken);
-      const figures = { [name]: milliseconds, [`${name}-bytes`]: encodeSnapshot(taken).length };
+      const figures = {
+        [name]: milliseconds,
+        [`${name}-bytes`]: encodeSnapshot(taken, { allowSuspended: true }).length,
+      };
       return { sent, handled, milliseconds, figures };
     },
     close: () => system[Symbol.asyncDispose](),

@@ -1,6 +1,7 @@
 import { deserialize, serialize } from 'node:v8';
 import type { Message } from '../messages.ts';
 import { codecSuite } from '../workloads/codecs.ts';
+import { serializedValues } from '../workloads/saved-values.ts';
 import type { Subject } from './subject.ts';
 
 export const subjects: readonly Subject[] = [
@@ -13,6 +14,7 @@ export const subjects: readonly Subject[] = [
         encode: (message) => serialize(message),
         decode: (bytes) => deserialize(bytes) as Message,
       })),
+      snapshot: serializedValues(serialize, deserialize),
     },
   },
 ];

@@ -20,6 +20,10 @@ export const LARGE_ENTRIES = 200_000;
 /** The number of idle actors on one thread. */
 export const MANY_ACTORS = 100_000;
 
+/** The number of parsed `package.json` files in `real-json`, and of the actors or objects that hold them. */
+export const SAVED_VALUES = 4_096;
+export const SAVED_HOLDERS = 64;
+
 export const ACTORS = [1_000, 4_000, 16_000] as const;
 export const NODES = [1, 2, 4] as const;
 export const IN_FLIGHT = [1_000, 10_000, 100_000] as const;
@@ -60,6 +64,13 @@ export const SNAPSHOT: readonly Workload[] = [
     about: `A snapshot of a thread with ${MANY_ACTORS} idle actors. Reports the longest gap between ticks of a 1 ms actor timer, with and without a snapshot.`,
     results: ['', '-without'].map((of) => cost(`beside-many-pause${of}`, 'ms')),
     count: MANY_ACTORS,
+    fixed: true,
+  },
+  {
+    name: 'real-json',
+    about: `${SAVED_HOLDERS} actors on one thread hold ${SAVED_VALUES} parsed package.json files. Reports the time to take a snapshot and encode it, the time to decode and restore it, and its size. The peers serialize the same values.`,
+    results: [cost('real-json', 'ms'), cost('real-json-restore', 'ms'), cost('real-json-bytes', 'bytes')],
+    count: SAVED_VALUES,
     fixed: true,
   },
   // The slowest workloads come first, so that a quick run has time to catch up afterwards.
