@@ -1,8 +1,8 @@
 /** A turn that release 0.7 recorded is replayed as that release ran it. */
 
+import { Execution } from '@troupe/workflow/internal';
 import { unpack } from 'msgpackr';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Execution } from '../../packages/applications/workflow/src/execution/execution.ts';
 import { define, setUp } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;

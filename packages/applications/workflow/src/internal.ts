@@ -1,3 +1,4 @@
+export { Execution } from './execution/execution.ts';
 export { Operations } from './execution/operations.ts';
 export { tryRun } from './preflight.ts';
 export { WorkflowNode } from './run/workflow-node.ts';
