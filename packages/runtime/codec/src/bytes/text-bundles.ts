@@ -16,7 +16,7 @@ import { Token } from './wire.ts';
 /** A longer string is converted on its own. */
 export const BUNDLED_LENGTH_MAX = 0xff;
 /** A decoded string keeps its whole bundle in memory, so bundles are small. */
-const BUNDLE_LENGTH_MAX = 640;
+export const BUNDLE_LENGTH_MAX = 640;
 
 /** The flags of a text's header. Its other bits are the number of characters. */
 const WIDE = 1;

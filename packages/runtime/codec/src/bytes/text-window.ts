@@ -1,13 +1,12 @@
 /**
  * Decodes the ASCII strings of irregular data in portable frames. Converting bytes to a string takes a native call, which
  * costs more than copying a few hundred characters. The reader therefore converts a stretch of the frame once, and cuts
- * the strings out of it.
+ * the strings out of it. Each of them keeps that window in memory, so it is no longer than a bundle.
  */
 
 import type { HostBytes } from './host-bytes.ts';
+import { BUNDLE_LENGTH_MAX } from './text-bundles.ts';
 
-/** A decoded string keeps its whole window in memory, so windows are small. */
-const WINDOW_LENGTH_MAX = 640;
 /** A shorter rest of a frame has too few strings for a window. */
 const WINDOW_LENGTH_MIN = 128;
 const NOT_ASCII = 0x8080_8080 | 0;
@@ -31,7 +30,7 @@ export class TextWindow {
     if ((bits & NOT_ASCII) !== 0) return undefined;
     if (end > this.end) {
       this.start = start;
-      this.end = Math.min(frameEnd, start + WINDOW_LENGTH_MAX);
+      this.end = Math.min(frameEnd, start + BUNDLE_LENGTH_MAX);
       this.text = bytes.latin1Slice(start, this.end);
     }
     return this.text.slice(start - this.start, end - this.start);

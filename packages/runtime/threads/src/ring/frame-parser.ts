@@ -144,6 +144,8 @@ export class FrameParser {
     const extraBytes = words[at + 3]!;
     const hasPayload = (flags & frames.FLAG_PAYLOAD) !== 0;
     const hasExtra = (flags & frames.FLAG_EXTRA) !== 0;
+    if (hasPayload && !hasExtra && payloadId === 0)
+      return { payload: this.decodeInArea(extraId, payloadBytes), extra: undefined };
     // Take both parts before rejecting either, because a part kept for a survivor is freed only by taking it.
     const payloadPart = hasPayload ? this.outOfBand?.take(payloadId) : undefined;
     const extraPart = hasExtra ? this.outOfBand?.take(extraId) : undefined;
@@ -167,6 +169,13 @@ export class FrameParser {
       extra = this.decoder.decode(extraPart.bytes, 0, extraBytes);
     }
     return { payload, extra };
+  }
+
+  private decodeInArea(offset: number, length: number): unknown {
+    const area = this.outOfBand?.area?.();
+    if (area === undefined || length < 0 || offset + length > area.length) throw BAD_PART;
+    this.bytes += length;
+    return this.decoder.decode(area, offset, offset + length);
   }
 
   private countExternal(): void {

@@ -10,7 +10,9 @@
  * is padding up to the end of the buffer.
  *
  * An out-of-band frame has a long header and four words of content: the id and size of the payload and of the extra
- * value. The flag bits from ATTEMPT_UNIT upward belong to a redelivering reader, which uses them to mark a frame as
+ * value. A payload with the id 0 lies in the writer's `SharedArea`, at the offset in the third word.
+ *
+ * The flag bits from ATTEMPT_UNIT upward belong to a redelivering reader, which uses them to mark a frame as
  * begun, awaiting or released.
  */
 

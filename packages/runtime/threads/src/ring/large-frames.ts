@@ -1,6 +1,6 @@
 /**
- * Tracks the frames that a writer sends out of band. Their content is encoded into a `SharedArea` or into separate buffers,
- * and posted. It counts toward a byte limit until the reader frees the placeholder.
+ * Tracks the frames that a writer sends out of band. Their content is encoded into a `SharedArea` or into separate buffers.
+ * It is posted, unless it is a single part in the area. It counts toward a byte limit until the reader frees the placeholder.
  *
  * A redelivering ring also keeps the content until the frame is released, so that it can be posted again to the
  * reader's next incarnation. It is kept in shared memory to avoid another copy. Content that transfers buffers cannot
@@ -49,6 +49,7 @@ export class LargeFrames {
   #refused = 0;
   #lastId = 0;
   #posted = 0;
+  #isAreaShared = false;
 
   constructor(
     sender: OutOfBandSender | undefined,
@@ -93,6 +94,12 @@ export class LargeFrames {
     return { payload: bytes, extra: extra === undefined ? undefined : encoder.encode(extra), transfers };
   }
 
+  /** Returns where the reader finds the frame's content in the shared area, or `undefined` if it must be posted. */
+  offsetInArea({ payload, extra, transfers }: LargeFrame): number | undefined {
+    const isAlone = extra === undefined && transfers.length === 0 && this.#sender?.shareArea !== undefined;
+    return isAlone && payload !== undefined && this.#area.has(payload) ? payload.byteOffset : undefined;
+  }
+
   /**
    * Posts the content. Returns `false` if the byte limit is reached.
    *
@@ -105,7 +112,8 @@ export class LargeFrames {
     this.#refused = byteLength;
     if (this.isFull) return false;
     this.#refused = 0;
-    if (frame.payload !== undefined) this.#postPart(sender, frame.payload, frame.transfers, position);
+    if (this.offsetInArea(frame) !== undefined) this.#leaveInArea(sender, frame.payload as Uint8Array, position);
+    else if (frame.payload !== undefined) this.#postPart(sender, frame.payload, frame.transfers, position);
     if (frame.extra !== undefined) this.#postPart(sender, frame.extra, NO_TRANSFERS, position);
     this.#posted++;
     return true;
@@ -142,6 +150,14 @@ export class LargeFrames {
     const isKept = this.#spilledParts !== undefined;
     if (isKept || encoder.encodeToPost === undefined) return encoder.encode(payload);
     return encoder.encodeToPost(payload, this.#area.vacant());
+  }
+
+  #leaveInArea(sender: OutOfBandSender, bytes: Uint8Array, position: number): void {
+    if (!this.#isAreaShared) sender.shareArea?.(bytes.buffer as SharedArrayBuffer);
+    this.#isAreaShared = true;
+    this.#area.hold(bytes, position);
+    this.#byteLength += bytes.byteLength;
+    this.#retained.push({ position, id: 0, byteLength: bytes.byteLength, bytes: undefined, transfers: NO_TRANSFERS });
   }
 
   #postPart(sender: OutOfBandSender, bytes: Uint8Array, transfers: readonly ArrayBuffer[], position: number): void {

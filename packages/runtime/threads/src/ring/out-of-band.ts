@@ -12,7 +12,8 @@
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
 // Unlike `instanceof`, these work when Troupe is loaded in a `vm` context, as under Jest.
-const { isAnyArrayBuffer, isArrayBuffer, isUint8Array } = process.getBuiltinModule('node:util').types;
+const { isAnyArrayBuffer, isArrayBuffer, isSharedArrayBuffer, isUint8Array } =
+  process.getBuiltinModule('node:util').types;
 
 export interface OutOfBandItem {
   readonly bytes: Uint8Array;
@@ -22,11 +23,15 @@ export interface OutOfBandItem {
 export interface OutOfBandSender {
   /** Throws without posting anything if a buffer cannot be transferred. */
   post(id: number, bytes: Uint8Array, transfers: readonly ArrayBuffer[]): void;
+  /** Posts the writer's `SharedArea`, before the first frame that refers to it. */
+  shareArea?(memory: SharedArrayBuffer): void;
 }
 
 export interface OutOfBandReceiver {
   /** Removes and returns the content with this id, or returns `undefined` if it is missing. */
   take(id: number): OutOfBandItem | undefined;
+  /** Returns the writer's `SharedArea`, or `undefined` if it has not been posted. */
+  area?(): Uint8Array | undefined;
   /**
    * Declares, after a crash, that these ids will be requested before all others and in any order.
    *
@@ -52,12 +57,17 @@ export class PortSender implements OutOfBandSender {
     const list = (isOwn ? [buffer, ...transfers] : transfers).filter(isArrayBuffer);
     this.#port.postMessage({ id, bytes, transfers }, list);
   }
+
+  shareArea(memory: SharedArrayBuffer): void {
+    this.#port.postMessage(memory);
+  }
 }
 
 export class PortReceiver implements OutOfBandReceiver {
   readonly #port: MessagePort;
   #ahead: { readonly id: number; readonly item: OutOfBandItem } | undefined;
   #dropped = 0;
+  #area: Uint8Array | undefined;
   /**
    * The ids that survivors have yet to request, with their content if already received. Cleared by any other request.
    */
@@ -81,6 +91,7 @@ export class PortReceiver implements OutOfBandReceiver {
       const next = this.#ahead ?? this.#receive();
       if (next === undefined) return undefined;
       this.#ahead = undefined;
+      if (next === 'area') continue;
       if (next === 'foreign' || ((next.id - id) | 0) < 0) {
         if (next === 'foreign' || !this.#keep(next.id, next.item)) this.#dropped++;
         if (this.#spareSkips > 0) this.#spareSkips--;
@@ -92,6 +103,16 @@ export class PortReceiver implements OutOfBandReceiver {
       return undefined;
     }
     return undefined;
+  }
+
+  /** A part that precedes the area on the port belongs to an earlier frame, which was rejected. */
+  area(): Uint8Array | undefined {
+    for (let skips = 0; this.#area === undefined && skips < SKIPS_MAX; skips++) {
+      const next = this.#receive();
+      if (next === undefined) break;
+      if (next !== 'area') this.#dropped++;
+    }
+    return this.#area;
   }
 
   expectSurvivors(ids: Iterable<number>, repostedMax: number): void {
@@ -115,10 +136,14 @@ export class PortReceiver implements OutOfBandReceiver {
     return true;
   }
 
-  #receive(): { readonly id: number; readonly item: OutOfBandItem } | 'foreign' | undefined {
+  #receive(): { readonly id: number; readonly item: OutOfBandItem } | 'area' | 'foreign' | undefined {
     const received = receiveMessageOnPort(this.#port) as { message: unknown } | undefined;
     if (received === undefined) return undefined;
     const message = received.message;
+    if (this.#area === undefined && isSharedArrayBuffer(message)) {
+      this.#area = new Uint8Array(message);
+      return 'area';
+    }
     if (typeof message !== 'object' || message === null) return 'foreign';
     const { id, bytes, transfers } = message as { id?: unknown; bytes?: unknown; transfers?: unknown };
     // A non-integer id would never compare as stale, and would block all later messages.

@@ -2,8 +2,8 @@
  * Shared memory into which a writer encodes the frames that are too large for its ring. A new buffer for each of them
  * would cost a copy and page faults, and V8 runs a full collection for every 64 MB of such buffers.
  *
- * The writer posts a view of each frame, and reuses its bytes once the reader's head has passed the placeholder. The
- * memory is allocated for the first such frame.
+ * The writer allocates and posts the memory for the first such frame, and a placeholder holds its frame's offset. The
+ * writer reuses the bytes once the reader's head has passed the placeholder.
  */
 
 interface Region {
@@ -33,7 +33,11 @@ export class SharedArea {
     return isFrontLonger ? new Uint8Array(memory, 0, oldest.start) : new Uint8Array(memory, newest.end);
   }
 
-  /** Keeps the bytes of a posted frame, if they are in this area, until the head reaches `position`. */
+  has(bytes: Uint8Array): boolean {
+    return bytes.buffer === this.#memory;
+  }
+
+  /** Keeps the bytes of a frame, if they are in this area, until the head reaches `position`. */
   hold({ buffer, byteOffset, byteLength }: Uint8Array, position: number): void {
     // Aligned frames are faster to encode and decode.
     if (buffer === this.#memory)
