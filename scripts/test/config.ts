@@ -41,7 +41,7 @@ const OWN_PROCESS = [
   'packages/troupe/src/create-system.test.ts',
   'test/actors/shutdown.test.ts',
   'test/langgraph/graphs.test.ts',
-  'test/telemetry/{request-context,spans}.test.ts',
+  'test/telemetry/{later,request-context,spans}.test.ts',
 ];
 
 /**

@@ -30,6 +30,17 @@ onEveryHost('ctx.later', { askTimeout: 60_000 }, (stage) => {
     expect([await actor.ask.twice(), await actor.ask.log()]).toEqual([2, ['first', 'second']]);
   });
 
+  it('can ask its own actor, even if that is paused at its capacity', async () => {
+    const actor = await stage.system.spawn(Deferrer, undefined, { node: stage.there, mailbox: { capacity: 1 } });
+    expect(await actor.ask.askSelf()).toEqual([]);
+  });
+
+  it('reports a cycle that leads through the work', async () => {
+    const [caller, actor] = [await stage.system.spawn(Deferrer, undefined, { node: stage.here }), await spawn()];
+    const cycle = caller.ask.await({ to: actor, payload: { to: caller, payload: undefined } });
+    await expect(cycle).rejects.toMatchObject({ code: 'TROUPE_ASK_DEADLOCK' });
+  });
+
   it('can open a stream', async () => {
     expect(await Array.fromAsync((await spawn()).stream.count(3))).toEqual([1, 2, 3]);
   });

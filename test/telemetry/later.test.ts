@@ -1,10 +1,16 @@
 /** What telemetry sees of a handler that answers later. */
 
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { SpanStatusCode, trace } from '@opentelemetry/api';
+import { createSystem, defineActor } from 'troupe';
 import { instrument } from 'troupe/telemetry';
 import { testSystem } from 'troupe/testkit';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { Deferrer, type Load } from '../actors/fixtures/deferrer.ts';
+import { testDirectory } from '../directories.ts';
 import { scrape } from './fixtures/scrape.ts';
+import type { ExportedSpan } from './fixtures/tracing.ts';
 
 const LOAD: Load = { id: 1, key: undefined, takes: 2_000, fails: false, hasDone: true, onFailure: 'none' };
 
@@ -41,4 +47,34 @@ it('a handler whose done answers later again is measured once', async () => {
   expect(await scrape(telemetry)).toMatchObject({
     'troupe_handler_duration_seconds_count{node="main",definition="Deferrer",handler="twice"}': 1,
   });
+});
+
+const Traced = defineActor(import.meta, 'Traced', {
+  init: () => ({}),
+  on: {
+    load: (_state, _none: undefined, ctx) =>
+      ctx.later(async () => {
+        await ctx.sleep(1);
+        trace.getTracer('test').startSpan('query').end();
+        throw new Error('No such row.');
+      }),
+  },
+});
+
+it("a handler's span is the parent of the spans of its work, ends after them, and has the work's error", async () => {
+  const file = join(testDirectory(), 'spans.jsonl');
+  vi.stubEnv('SPANS_FILE', file);
+  await using system = await createSystem({ nodes: 'inline' });
+  await instrument(system, { tracing: new URL('./fixtures/tracing.ts', import.meta.url) });
+  const actor = await system.spawn(Traced);
+  await expect(trace.getTracer('test').startActiveSpan('request', () => actor.ask.load())).rejects.toThrow('row');
+  await system.drain();
+  const spans: ExportedSpan[] = readFileSync(file, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  expect(spans).toMatchObject([
+    { name: 'query', parentId: spans[1]?.spanId },
+    { name: 'Traced.load', status: { code: SpanStatusCode.ERROR } },
+  ]);
 });
