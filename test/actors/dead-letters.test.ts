@@ -4,7 +4,7 @@ import { until } from '../until.ts';
 import { Journal } from './fixtures/journal.ts';
 import { Streamer } from './fixtures/streamer.ts';
 import { Caller, Worker } from './fixtures/worker.ts';
-import { onEveryHost, SILENT } from './hosts.ts';
+import { BRIEF, discard, onEveryHost, SILENT } from './hosts.ts';
 
 onEveryHost('dead letters', {}, (stage) => {
   const letters = () => stage.system.deadLetters;
@@ -147,7 +147,7 @@ onEveryHost('dead letters', {}, (stage) => {
 
   describe('on any node', () => {
     it('a dead letter is listed, with its node and sender, by the time the stop that caused it resolves', async () => {
-      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
+      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there, ...BRIEF });
       const caller = await stage.system.spawn(Caller, undefined, { node: stage.here });
       worker.tell.waitForAbort();
       await stage.lines(1);
@@ -156,7 +156,7 @@ onEveryHost('dead letters', {}, (stage) => {
       const before = waiting();
       for (let n = 0; n < 3; n++) await caller.ask.tellOne({ to: worker, item: { n } });
       await stage.until(() => waiting() - before >= 3);
-      await stage.system.stop(worker);
+      await discard(stage.system, worker);
       expect(letters().list().slice(-3)).toMatchObject(
         [0, 1, 2].map((n) => ({ kind: 'put', payload: { n }, reason: 'stopped', node: stage.there })),
       );
@@ -213,15 +213,15 @@ onEveryHost('dead letters', {}, (stage) => {
     });
   });
 
-  it('all messages in the mailbox of a stopping actor become dead letters', async () => {
-    const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
+  it('the messages that a stopping actor cannot handle in time become dead letters', async () => {
+    const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there, ...BRIEF });
     const before = stage.count('deadStopped');
     worker.tell.waitForAbort();
     await stage.lines(1);
     const enqueued = stage.count('enqueued');
     for (let n = 0; n < 500; n++) worker.tell.put(n);
     await stage.until(() => stage.count('enqueued') - enqueued >= 500);
-    await stage.system.stop(worker);
+    await discard(stage.system, worker);
     expect(stage.count('deadStopped') - before).toBe(500);
   });
 });

@@ -6,7 +6,7 @@
  */
 
 import { loggerOf } from '@troupe/actors';
-import { type CreateOptions, createSystem, type RefOf, type System, type SystemEvent } from 'troupe';
+import { type AnyRef, type CreateOptions, createSystem, type RefOf, type System, type SystemEvent } from 'troupe';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, vi } from 'vitest';
 import { Journal } from './fixtures/journal.ts';
 
@@ -91,6 +91,14 @@ export function onEveryHost(title: string, options: CreateOptions, suite: (stage
     suite(stage);
   });
 }
+
+/** Stops an actor that cannot handle its queued tells. */
+export async function discard(system: System, ref: AnyRef): Promise<void> {
+  await expect(system.stop(ref)).rejects.toMatchObject({ code: 'TROUPE_MESSAGES_DISCARDED' });
+}
+
+/** Spawn options for an actor that a test stops while it is stuck. */
+export const BRIEF = { shutdown: 100 } as const;
 
 /** The timeout for expected events. It is generous, because the machine may be loaded. */
 const WAIT = { timeout: 120_000, interval: 5 };

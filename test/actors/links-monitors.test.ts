@@ -85,7 +85,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       expect(await one.ask.id()).toBe('r');
     });
 
-    it('is notified ahead of queued messages', async () => {
+    it('is notified after queued messages', async () => {
       const watching = await watcher();
       const target = await relative();
       await watching.ask.monitor(target);
@@ -98,7 +98,7 @@ onEveryHost('links and monitors', {}, (stage) => {
       target.tell.end();
       await stage.until(() => stage.count('signals') === 1);
       busy.abort();
-      expect(await stage.lines(2)).toEqual(['w: down, normal', 'the message']);
+      expect(await stage.lines(2)).toEqual(['the message', 'w: down, normal']);
     });
   });
 

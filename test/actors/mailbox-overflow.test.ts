@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Bounded, Bounded2, Sender, type SenderRef, Starter } from './fixtures/bounded.ts';
-import { onEveryHost } from './hosts.ts';
+import { BRIEF, discard, onEveryHost } from './hosts.ts';
 
 onEveryHost('full mailboxes', {}, (stage) => {
   /**
@@ -8,7 +8,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
    * synchronously.
    */
   const busy = async () => {
-    const actor = await stage.system.spawn(Bounded, undefined, { node: 'main' });
+    const actor = await stage.system.spawn(Bounded, undefined, { node: 'main', ...BRIEF });
     const begun = stage.count('begun');
     const work = new AbortController();
     actor.ask.busy(60_000, { signal: work.signal }).catch(() => {});
@@ -218,7 +218,7 @@ onEveryHost('full mailboxes', {}, (stage) => {
       sender.tell.send({ to: actor, from: 0, count: 5 });
       sender.tell.note('after the stop');
       await stage.until(() => stage.count('blocked') === blocked + 1);
-      await stage.system.stop(actor);
+      await discard(stage.system, actor);
       expect(await stage.lines(1)).toEqual(['after the stop']);
       expect(stage.count('deadStopped') - before).toBe(5);
     });

@@ -2,7 +2,7 @@ import { createSystem } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { Member } from './fixtures/member.ts';
 import { Worker } from './fixtures/worker.ts';
-import { onEveryHost, SILENT, type Stage } from './hosts.ts';
+import { BRIEF, discard, onEveryHost, SILENT, type Stage } from './hosts.ts';
 
 const members = (stage: Stage, count: number, options = {}) =>
   Promise.all(
@@ -27,7 +27,7 @@ onEveryHost('routers', {}, (stage) => {
     });
 
     it('with smallest-mailbox avoids a busy actor', async () => {
-      const [busy, idle] = await members(stage, 2);
+      const [busy, idle] = await members(stage, 2, BRIEF);
       if (busy === undefined || idle === undefined) throw new Error('expected two members');
       busy.tell.slowly(60_000);
       for (let n = 0; n < 50; n++) busy.tell.handle('waiting');
@@ -36,7 +36,7 @@ onEveryHost('routers', {}, (stage) => {
       // The depth of a remote mailbox is known only after its node has been asked.
       await stage.until(async () => (await Promise.all([ask(), ask(), ask()])).every((id) => id === 'm1'));
       for (let n = 0; n < 10; n++) expect(await router.ask.id()).toBe('m1');
-      await stage.system.stop(busy);
+      await discard(stage.system, busy);
     });
 
     it('with smallest-mailbox prefers an idle actor to one that is handling its only message', async () => {
@@ -70,7 +70,7 @@ onEveryHost('routers', {}, (stage) => {
     });
 
     it('with broadcast tells the other actors if one mailbox is full, and then throws', async () => {
-      const all = await members(stage, 3, { mailbox: { capacity: 1 } });
+      const all = await members(stage, 3, { mailbox: { capacity: 1 }, ...BRIEF });
       const full = all[0] as (typeof all)[0];
       full.tell.slowly(60_000);
       await stage.until(() => full.room().then(() => true));
@@ -80,7 +80,7 @@ onEveryHost('routers', {}, (stage) => {
       else
         expect(() => router.tell.handle('everybody')).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
       for (const member of all.slice(1)) await stage.until(async () => (await member.ask.handled()).length === 1);
-      await stage.system.stop(full);
+      await discard(stage.system, full);
     });
 
     it('with broadcast asks all actors, even if one has no such handler', async () => {

@@ -4,7 +4,7 @@ import { collectGarbage } from '../garbage.ts';
 import { Reader, Streamer } from './fixtures/streamer.ts';
 import { Undeclared } from './fixtures/undeclared.ts';
 import { Worker } from './fixtures/worker.ts';
-import { onEveryHost } from './hosts.ts';
+import { BRIEF, onEveryHost } from './hosts.ts';
 
 async function collect<T>(stream: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];
@@ -353,7 +353,7 @@ onEveryHost('streams', {}, (stage) => {
       const busy = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
       busy.tell.waitForAbort();
       await stage.lines(1);
-      const reader = await stage.system.spawn(Worker, stage.journal, { node: stage.here });
+      const reader = await stage.system.spawn(Worker, stage.journal, { node: stage.here, ...BRIEF });
       reader.tell.readUntilStopped(busy);
       await stage.lines(2);
       await stage.system.stop(reader);

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { share } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { Caller, Parent, Worker } from './fixtures/worker.ts';
-import { onEveryHost } from './hosts.ts';
+import { BRIEF, onEveryHost } from './hosts.ts';
 
 onEveryHost('tell and ask', {}, (stage) => {
   describe('tell', () => {
@@ -102,7 +102,7 @@ onEveryHost('tell and ask', {}, (stage) => {
     });
 
     it('rejects if the actor stops while it is queued', async () => {
-      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
+      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.there, ...BRIEF });
       const running = worker.ask.waitForAbort();
       const waiting = expect(worker.ask.sum()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
       await stage.lines(1);

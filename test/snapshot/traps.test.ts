@@ -145,6 +145,7 @@ describe('self-sends, timers, and queued and stashed messages', () => {
     ]);
     expect(timers.every(({ left }) => left > 40_000 && left <= 50_000)).toBe(true);
     expect([suspended, serving]).toEqual(['it awaits', expect.objectContaining({ kind: 'sleep', payload: 60_000 })]);
+    await system.drain(0);
   });
 });
 

@@ -38,6 +38,10 @@ export class StampingTransport implements Transport {
     return this.inner.hasRoom(node, target);
   }
 
+  hasUnread(node: number): boolean {
+    return this.inner.hasUnread?.(node) ?? true;
+  }
+
   onRoom(node: number, resume: () => void, target?: number): void {
     this.inner.onRoom(node, resume, target);
   }

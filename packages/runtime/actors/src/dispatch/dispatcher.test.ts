@@ -2,6 +2,8 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Context } from '../api/context.ts';
 import type { RefOf } from '../api/definition.ts';
 import { defineActor } from '../api/definition.ts';
+import type { Cell } from '../cell/cell.ts';
+import type { ActorRef } from '../send/ref.ts';
 import { Supervisor } from '../supervision/supervisor.ts';
 import { testSystem } from '../testkit/index.ts';
 
@@ -206,7 +208,8 @@ describe('turns', () => {
         dispatcher.whileDue(() => {
           for (const actor of actors.slice(0, due)) actor.tell.serve();
         });
-        for (const number of ending) void system.stop(actors[number] as RefOf<typeof Numbered>);
+        for (const number of ending)
+          void system.kernel.lifecycle.stop((actors[number] as unknown as ActorRef).cell as Cell);
         dispatcher.runNow();
         await system.settle();
         return [...served];

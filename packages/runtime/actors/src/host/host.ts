@@ -107,6 +107,8 @@ export interface Transport {
   expectQuorum?(): void;
   /** Returns whether the lane to the node has free capacity, and the node has not paused the actor `target`. */
   hasRoom(node: number, target?: number): boolean;
+  /** Returns false only if the node has read every tell and ask from this one. */
+  hasUnread?(node: number): boolean;
   /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */
   onRoom(node: number, resume: () => void, target?: number): void;
   /**

@@ -41,5 +41,5 @@ it('a smallest-mailbox router avoids a loaded remote actor even if its node is s
   router.tell.work(6);
   expect(depthHere()).toBe((before as number) + 1);
   kernel.nodeDown(1, 'test', true);
-  await system[Symbol.asyncDispose]();
+  await system.drain(0);
 });

@@ -20,6 +20,8 @@ import { OUTSIDE_BYTES_MAX } from '../nodes/backlog.ts';
 import type { Channel } from '../nodes/control.ts';
 import { text } from '../nodes/control-check.ts';
 import type { MessageOf } from '../nodes/control-messages.ts';
+import { clusterSupports } from '../nodes/feature-level.ts';
+import { LaneBarriers } from '../nodes/lane-barriers.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import { ID_MAX, TIE } from '../nodes/wire.ts';
 
@@ -218,17 +220,25 @@ export class TopicFlow implements KernelListener {
   }
 
   private endBatch(node: number, peer: Peer): void {
-    const { control, timers } = this.kernel;
+    const { kernel } = this;
+    const { control, departures, nodes, timers } = kernel;
     const sent = { ...peer.sent };
-    const bottleneck = (peer.lastBatch = new Bottleneck());
+    // The payloads may wait behind a message for a full mailbox.
+    const bottleneck = (peer.lastBatch = new Bottleneck((probe) => {
+      if (kernel.isUp(node)) departures.control(node, { ...probe, id: 0, correlation: 0 });
+    }));
     peer.requested = sent.bytes;
     const confirmed = (): void => {
       if (sent.bytes > peer.read.bytes) peer.read = sent;
       bottleneck.clear();
     };
-    // Any request would do, because it follows the payloads on their lane. Every release answers this one.
+    // Release 0.8 has no barriers between processes. Its payloads all take the reply lane, so any request follows them.
+    const confirm = (): Promise<unknown> =>
+      nodes.isRemote(node) && !clusterSupports(kernel, '0.9')
+        ? control.call(node, { op: 'describe-wait', id: ID_MAX })
+        : kernel.use(LaneBarriers).confirm(node);
     const request = (): void =>
-      void control.call(node, { op: 'describe-wait', id: ID_MAX }).then(confirmed, (error) => {
+      void confirm().then(confirmed, (error) => {
         if (isTroupeError(error, 'TROUPE_NODE_BUSY')) timers.after(RETRY, request);
         else confirmed();
       });

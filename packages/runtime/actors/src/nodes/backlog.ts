@@ -96,6 +96,8 @@ export class Backlog {
   private queued = { replies: 0, signals: 0 };
   /** By the id of a paused actor. Undefined if there is none. */
   private paused: Map<number, SetAside> | undefined = undefined;
+  /** False if no frame is set aside. Every published payload checks it. */
+  private hasSetAside = false;
   private waiters: { readonly target: number; readonly resume: () => void }[] = [];
 
   /** @param onQueued Called when frames that were set aside are queued again. The host must then call `drain`. */
@@ -148,7 +150,7 @@ export class Backlog {
     if (sort !== 'messages' && queued[sort] >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${sort}`);
     const copy = kernel.copyToSend(payload, isData ? 'payload' : 'value');
-    const bytes = isData && sender === NO_ACTOR ? sentBytes(copy) : 0;
+    const bytes = isData && sender === NO_ACTOR && target !== NO_ACTOR ? sentBytes(copy) : 0;
     const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra, bytes };
     if (!this.setAside(frame)) this.enqueue(frame);
     this.countSort(frame, 1);
@@ -165,7 +167,7 @@ export class Backlog {
     if ((this.paused?.size ?? 0) + targets.size > PAUSED_MAX) return false;
     const fresh = new Set(targets.values().filter((target) => !this.isPaused(target)));
     for (const target of fresh) (this.paused ??= new Map()).set(target, { frames: [], asks: new Set() });
-    // Frames before a snapshot's marker or a barrier must stay ahead of it.
+    // Frames before a control message, such as a published payload or a snapshot's marker, must stay ahead of it.
     const marker = this.frames.findLastIndex(({ target }) => target === NO_ACTOR);
     this.frames = this.frames.filter((frame, at) => at <= marker || !fresh.has(frame.target) || !this.setAside(frame));
     this.bytes = this.frames.reduce((sum, { bytes }) => sum + bytes, 0);
@@ -191,6 +193,8 @@ export class Backlog {
 
   /** Queues the frames that were set aside, so that the next frame arrives after all earlier ones. The pauses continue. */
   requeueAll(): void {
+    if (!this.hasSetAside) return;
+    this.hasSetAside = false;
     for (const aside of this.paused?.values() ?? []) this.requeue(aside);
   }
 
@@ -244,9 +248,11 @@ export class Backlog {
 
   private setAside(frame: SizedFrame): boolean {
     const aside = this.paused?.get(frame.target);
-    aside?.frames.push(frame);
-    if (frame.type === FrameType.Ask) aside?.asks.add(frame.correlation);
-    return aside !== undefined;
+    if (aside === undefined) return false;
+    aside.frames.push(frame);
+    if (frame.type === FrameType.Ask) aside.asks.add(frame.correlation);
+    this.hasSetAside = true;
+    return true;
   }
 
   private requeue(aside: SetAside): void {
@@ -272,7 +278,7 @@ export class Backlog {
     const { type, payload, isBare } = frame;
     if (isBare) return undefined;
     if (type === FrameType.Failure) return { ...frame, payload: plainError(payload, refused), isBare: true };
-    if (type !== FrameType.Control) return undefined;
+    if (type !== FrameType.Control && !(type === FrameType.Tell && frame.target === NO_ACTOR)) return undefined;
     const message = payload as ControlMessage;
     const { control } = this.kernel;
     const other = control.specOf(message.op)?.replace?.(this.node, message, refused);

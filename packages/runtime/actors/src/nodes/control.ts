@@ -11,7 +11,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import { type Check, type Fields, firstWrong } from './control-check.ts';
 import type { ControlMessage, MessageOf } from './control-messages.ts';
 import { REMOVED, systemStopped } from './nodes.ts';
-import { FrameType, isCount, NO_ACTOR } from './wire.ts';
+import { isCount } from './wire.ts';
 
 type Answer = { readonly op: 'answer'; readonly request: number; readonly value?: unknown; readonly error?: unknown };
 export type Envelope = ((Message & { readonly request?: number }) | Answer) & { readonly undecodable?: unknown };
@@ -31,6 +31,11 @@ export interface MessageSpec<M> {
   handleInOrder?(from: number, message: M): void;
   /** Handles a notification in which a class's `decode` function has thrown. Without it, the message is only counted. */
   onUndecodable?(from: number, message: M, error: unknown): void;
+  /**
+   * Returns whether this notification takes the data lane, where it keeps its position among the sender's tells and
+   * asks. `handle` receives it from either lane.
+   */
+  isOrdered?(to: number, message: M): boolean;
   /** Validates the reply. */
   readonly reply?: Check;
   /** The frame kind, which selects the limit in `Backlog`: `NEWS`, `ITEM` or `TIE`. */
@@ -90,11 +95,7 @@ export class Control {
     const { kernel } = this;
     return {
       send: (node, message) => kernel.departures.control(node, message as never),
-      sendInOrder: (node, message) => {
-        const { transport } = kernel.host;
-        transport.backlogOf?.(node)?.requeueAll();
-        transport.send(node, FrameType.Tell, 0, NO_ACTOR, 0, 0, 0, message, undefined);
-      },
+      sendInOrder: (node, message) => kernel.departures.inOrder(node, message),
       call: (node, message) => this.call(node, message as never),
     };
   }
@@ -116,8 +117,14 @@ export class Control {
   receiveInOrder(from: number, message: unknown): void {
     const isValid = typeof message === 'object' && message !== null && !this.wrongField(message as never, from);
     const spec = isValid ? this.specs.get((message as Message).op) : undefined;
-    if (spec?.handleInOrder === undefined) this.reject(from, message, 'a tell to the node that is not a marker');
-    else if (!this.failIfUndecodable(from, message as Message)) spec.handleInOrder(from, message as Message);
+    const handle = spec?.handleInOrder ?? (spec?.isOrdered && spec.handle);
+    if (handle === undefined) return this.reject(from, message, 'a tell to the node that is not a marker');
+    if (this.failIfUndecodable(from, message as Message)) return;
+    try {
+      handle(from, message as Message);
+    } catch (error) {
+      this.reject(from, message, error);
+    }
   }
 
   /** Sends a request and resolves with whether it succeeds within the given time. */

@@ -44,6 +44,7 @@ type FlowKernel = Pick<Kernel, 'control' | 'exported' | 'host' | 'isUp'>;
 export class FlowControl implements KernelListener {
   private readonly kernel: FlowKernel;
   private readonly channel: Channel<FlowMessage>;
+  private readonly retry: (from: number) => void;
   private readonly paused = new Map<Cell, Paused>();
   private messages = 0;
   private bytes = 0;
@@ -55,6 +56,7 @@ export class FlowControl implements KernelListener {
   /** @param retry Offers the frames that block the lane from a node again. */
   constructor(kernel: FlowKernel, retry: (from: number) => void) {
     this.kernel = kernel;
+    this.retry = retry;
     const spec = { fields: [['id', isId]], kind: TIE } as const;
     this.channel = kernel.control.register<FlowMessage>({
       'pause-sending': { ...spec, handle: (from, { id }) => this.onPause(from, id) },
@@ -72,7 +74,8 @@ export class FlowControl implements KernelListener {
       this.send(from, 'pause-sending', cell.ref.id);
     }
     if (this.messages >= IN_FLIGHT_MESSAGES_MAX || this.bytes >= IN_FLIGHT_BYTES_MAX) return false;
-    if (!paused.nodes.get(from)) {
+    // A node that has exited cannot confirm, and has only the content of its lane left to send.
+    if (!paused.nodes.get(from) && this.kernel.isUp(from)) {
       const left = (this.unconfirmedBytes.get(from) ?? 0) - bytes;
       if (left < 0) return false;
       this.unconfirmedBytes.set(from, left);
@@ -96,6 +99,8 @@ export class FlowControl implements KernelListener {
     for (const { nodes } of this.paused.values()) if (nodes.has(node)) nodes.set(node, false);
     // A lane with redelivery outlives its reader, whose next incarnation would never resume these actors.
     this.kernel.host.transport.backlogOf?.(node)?.resumeAll();
+    // Its last messages must reach their mailboxes before the signals that report its exit.
+    this.retry(node);
   }
 
   /** Frames of the node's previous incarnation may still block its lane, until the new one confirms. */

@@ -15,9 +15,9 @@ import { within } from '../kernel/timers.ts';
 import { Shutdown } from '../lifecycle/shutdown.ts';
 import type { Channel } from '../nodes/control.ts';
 import { asked, measure, text } from '../nodes/control-check.ts';
+import { LaneBarriers } from '../nodes/lane-barriers.ts';
 import { NODES_MAX, systemStopped } from '../nodes/nodes.ts';
 import { isCount, MAIN_NODE } from '../nodes/wire.ts';
-import { LaneBarriers } from './lane-barriers.ts';
 
 /** Starts and ends the threads of nodes. Implemented by hosts. */
 export interface NodeThreads {
@@ -114,7 +114,9 @@ export class Scaling implements KernelListener {
       this.kernel.causality?.mustAdmit(node);
       const others = nodes.all.flatMap((_, other) => (other === MAIN_NODE || nodes.isGone(other) ? [] : [other]));
       this.kernel.nodeAdded(node, name);
-      await Promise.all(others.map((other) => nodes.insist(other, { op: 'node-added', node, name })));
+      await Promise.all(
+        others.map((other) => nodes.insist(other, () => this.channel.call(other, { op: 'node-added', node, name }))),
+      );
       await start(node);
       await Promise.allSettled(others.map((other) => this.channel.call(other, { op: 'node-up', node })));
     });

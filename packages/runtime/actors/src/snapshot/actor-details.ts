@@ -26,6 +26,8 @@ export interface ActorDetails {
   readonly monitors?: readonly number[];
   readonly watches?: readonly number[];
   readonly timers?: readonly TimerDetails[];
+  /** For each queued `down` and `exit` signal, the number of messages ahead of it, including those of timers. */
+  readonly notices?: readonly number[];
   /** The number of timer names that the incarnation has generated. */
   readonly timerSerial?: number;
   /** The `mailbox.overflow` option of its spawn. */

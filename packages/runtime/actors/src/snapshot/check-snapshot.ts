@@ -165,6 +165,7 @@ const details = fields({
   topics: ranks,
   monitors: ranks,
   watches: ranks,
+  notices: ranks,
   timers: optional(list(fields({ name: text, due: time, rank: count, queued: list(count) }))),
   timerSerial: optional(count),
   overflow: optional(rule),

@@ -37,7 +37,7 @@ export function inOneSystem(snapshot: SystemSnapshot, main: string): SystemSnaps
     const { from, to } = channel;
     const same = { ...channel, messages: [message] };
     if (message.type !== 'control') return [same];
-    const { id, topic, payload } = message.message as Readonly<Record<string, unknown>>;
+    const { id, topic, payload, except = [] } = message.message as Readonly<Record<string, unknown>>;
     switch (message.op) {
       // The actors' own records have their registrations.
       case 'offer':
@@ -50,6 +50,7 @@ export function inOneSystem(snapshot: SystemSnapshot, main: string): SystemSnaps
       case 'cluster-publish':
         return actors
           .filter(({ node, topics }) => topics.length > 0 && processes.get(node) === processes.get(to))
+          .filter(({ node }) => !(except as readonly string[]).includes(node))
           .map((actor) => ({ from, to: actor.node, lane: 'messages', messages: publications(actor, topic, payload) }));
       default:
         return [same];

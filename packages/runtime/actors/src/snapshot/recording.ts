@@ -19,7 +19,7 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
 import { RouteeIdentities } from '../naming/routee-identities.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
-import { DATA, FrameType, isCount, isId, LANES, laneOf } from '../nodes/wire.ts';
+import { DATA, FrameType, isCount, isId, LANES, laneOf, NO_ACTOR } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { type NodeOrder, nodeOrderOf } from './actor-details.ts';
 import { type FlightRecord, recordOf, whySuspended } from './actor-record.ts';
@@ -261,8 +261,8 @@ export class Recording {
     const lane = laneOf(type);
     const channel = channelOf(nodes.of(from) as number, lane);
     let message: FlightRecord;
-    if (lane === DATA) {
-      // Skip markers, which have no target, and frames with an invalid target.
+    // A tell without a target is a control message on the data lane.
+    if (lane === DATA && target !== NO_ACTOR) {
       if (!isId(target)) return;
       const to = refs.stranger(this.kernel.index, target);
       const wants =
@@ -271,22 +271,16 @@ export class Recording {
       const name = to.interface.kinds[kind & ~ASK] ?? `kind ${kind & ~ASK} of ${this.kernel.name}`;
       message = { channel, type: 'message', to, kind: name, payload, sender: by, wants };
       if (wants === 'an answer') message = { ...message, ask: asks.between(from, correlation) };
-    } else if (type !== FrameType.Control) {
+    } else if (lane !== DATA && type !== FrameType.Control) {
       if (ask === undefined) return;
       const { caller, target: asked, kindName } = ask;
       const answer = type === FrameType.Reply ? 'answer' : 'failure';
       const number = asks.between(index, correlation);
       message = { channel, type: answer, from: asked, to: caller?.ref, kind: kindName, value: payload, ask: number };
     } else {
-      const { op, correlation: cancelled } = (payload ?? {}) as {
-        readonly op?: unknown;
-        readonly correlation?: unknown;
-      };
-      if (op === 'ask-cancel' && isCount(cancelled))
-        message = { channel, type: 'cancellation', ask: asks.between(from, cancelled) };
-      else if (typeof op === 'string' && KEPT.has(op))
-        message = { channel, type: 'control', op, message: this.shown(payload as object) };
-      else return;
+      const control = this.controlRecord(from, channel, payload);
+      if (control === undefined) return;
+      message = control;
     }
     try {
       this.tools.out.write(message);
@@ -294,6 +288,14 @@ export class Recording {
       return this.refused('a message', error);
     }
     this.mustFit();
+  }
+
+  private controlRecord(from: number, channel: number, payload: unknown): FlightRecord | undefined {
+    const { op, correlation } = (payload ?? {}) as { readonly op?: unknown; readonly correlation?: unknown };
+    if (op === 'ask-cancel' && isCount(correlation))
+      return { channel, type: 'cancellation', ask: this.tools.asks.between(from, correlation) };
+    if (typeof op !== 'string' || !KEPT.has(op)) return undefined;
+    return { channel, type: 'control', op, message: this.shown(payload as object) };
   }
 
   /** Releases the recording after it has completed or been aborted. */

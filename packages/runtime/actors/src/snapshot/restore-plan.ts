@@ -126,6 +126,10 @@ export interface RestorePlan {
 /** Control messages that are not resent, because the stream's reader or the caller of `spawn` no longer exists. */
 const UNWANTED: ReadonlySet<string> = new Set(['stream-item', 'spawn']);
 
+/** Whether it is a request to stop an actor after the messages on the other lane. */
+const followsMessages = ({ message }: Resent): boolean =>
+  message.type === 'control' && 'barrier' in (message.message as object);
+
 const NO_DETAILS: ActorDetails = {};
 
 /** @param rootId the id of the new system's root actor */
@@ -183,7 +187,8 @@ export function restorePlan({ nodes: names }: Kernel, rootId: number, snapshot: 
               kindsOf.get(message.to.definition)?.includes(message.kind) === true;
             return { record: 'resent', to: indexOf(to), hasTarget, message } as Resent;
           }),
-      );
+      )
+      .sort((a, b) => Number(followsMessages(a)) - Number(followsMessages(b)));
     return {
       node: indexOf(name),
       lastId,

@@ -19,6 +19,7 @@ import { MessageQueue } from '../mailbox/message-queue.ts';
 import { Receptionist } from '../naming/receptionist.ts';
 import type { Channel } from '../nodes/control.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
+import { LaneBarriers } from '../nodes/lane-barriers.ts';
 import { FrameType, ID_MAX, MAIN_NODE } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
@@ -341,16 +342,28 @@ export class Restoring {
       cell.handlers = type.behaviours.get(body.behaviours.at(-1) as string) as typeof cell.handlers;
     }
     if (body.interrupted !== undefined) cell.signal(Signal.Resume, interruptionOf(body.interrupted));
+    const notices: [position: number, signal: 'down' | 'exit', payload: unknown][] = [];
     for (const { signal, payload } of body.signals) {
       const kind = type.signals + signalOf(signal);
       if (type.handlers[kind] === undefined) throw handlerLost(cell.ref, type.handlerName(kind), 'a queued signal');
-      if (signal !== 'step') cell.signal(signalOf(signal), payload);
+      if (signal === 'down' || signal === 'exit')
+        notices.push([body.details.notices?.[notices.length] ?? 0, signal, payload]);
+      else if (signal !== 'step') cell.signal(signalOf(signal), payload);
     }
+    notices.reverse();
+    const notifyUpTo = (position: number): void => {
+      for (let next = notices.at(-1); next !== undefined && next[0] <= position; next = notices.at(-1)) {
+        cell.notify(next[1] === 'down' ? Signal.Down : Signal.Exit, next[2]);
+        notices.pop();
+      }
+    };
     this.ties.add(cell, body);
-    for (const message of body.mailbox) {
+    for (const [position, message] of body.mailbox.entries()) {
+      notifyUpTo(position);
       if ('timer' in message) requeueTimer(cell, message.timer);
       else this.put(cell, message, (kind, payload, sender) => cell.enqueue(kind, payload, sender));
     }
+    notifyUpTo(Number.POSITIVE_INFINITY);
     // Queue core steps behind the mailbox. That is valid because the events that they report can take any amount of
     // time.
     for (const { signal, payload } of body.signals) if (signal === 'step') cell.signalBehind(signalOf(signal), payload);
@@ -400,7 +413,11 @@ export class Restoring {
       const { request, ...order } = message.message as ControlMessage & { readonly request?: number };
       if (request === undefined) return departures.control(node, order as ControlMessage);
       // The reply is not needed, but slow operations such as a stop are accepted only as requests.
-      control.call(node, order as ControlMessage).catch(() => {});
+      const reply =
+        'barrier' in order
+          ? this.kernel.use(LaneBarriers).call(node, order)
+          : control.call(node, order as ControlMessage);
+      reply.catch(() => {});
       return;
     }
     const { to: address, kind, payload, sender: by, wants } = message;

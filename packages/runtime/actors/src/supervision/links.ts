@@ -10,7 +10,7 @@ import { SetsByKey } from '../collections/sets-by-key.ts';
 import { Signal } from '../definition/actor-type.ts';
 import { actorError } from '../errors.ts';
 import type { Kernel } from '../kernel/kernel.ts';
-import { KILLED, SHUTDOWN, type StopReason } from '../lifecycle/reason.ts';
+import { KILLED, type StopReason } from '../lifecycle/reason.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
 import type { ActorRef } from '../send/ref.ts';
 
@@ -135,8 +135,8 @@ export class Links {
     cell.record();
     // Ignore the exit between incarnations, because the next incarnation has not made this link.
     if (cell.cold?.links?.delete(from) !== true || (cell.flags & (Flag.Failed | Flag.Stopped)) !== 0) return;
-    if (cell.type.spec.signals?.exit !== undefined) cell.signal(Signal.Exit, { ref: from, reason });
-    else if (reason.kind === 'shutdown') this.kernel.lifecycle.stopItself(cell, SHUTDOWN);
+    if (cell.type.spec.signals?.exit !== undefined) cell.notify(Signal.Exit, { ref: from, reason });
+    else if (reason.kind === 'shutdown') this.kernel.lifecycle.orderly.followLink(cell);
     else if (reason.kind !== 'normal') {
       // Use the original error as the cause, so that a long chain of links does not produce a long chain of causes.
       const cause = isTroupeError(reason.error, 'TROUPE_LINKED_EXIT') ? reason.error.cause : reason.error;

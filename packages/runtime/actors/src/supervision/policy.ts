@@ -94,8 +94,8 @@ export interface ChildOptions {
    */
   readonly restart?: RestartType;
   /**
-   * How many milliseconds the actor may take to stop before it is killed. `'infinity'` waits without a limit. `'kill'`
-   * ends the actor immediately, without running its `stopped` hook.
+   * How many milliseconds the actor may take for the messages that were sent before a stop, and again to stop before it
+   * is killed. `'infinity'` waits without a limit. `'kill'` ends the actor immediately, without its `stopped` hook.
    *
    * @default 5000
    */

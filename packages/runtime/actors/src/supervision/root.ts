@@ -18,6 +18,8 @@ export class Root {
   private readonly kernel: Kernel;
   /** Undefined on worker nodes. */
   cell: Cell | undefined = undefined;
+  /** The shutdown has begun, although the root may still wait for earlier messages. */
+  isClosing = false;
   private onEnded: ((reason: StopReason) => void) | undefined = undefined;
 
   constructor(kernel: Kernel) {

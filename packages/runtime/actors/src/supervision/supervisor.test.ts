@@ -421,7 +421,7 @@ describe('stopping', () => {
     expect(tree.events.map((event) => event.type)).toContain('revoked');
   });
 
-  it('a child allows one shutdown time for both its handler and its cleanup, and then kills it', async () => {
+  it('a child allows one shutdown time for its earlier messages and one for its cleanup, and then kills it', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 100 } });
     const { promise, resolve } = Promise.withResolvers<void>();
     tidying.set('a', promise);
@@ -432,7 +432,7 @@ describe('stopping', () => {
     await tree.system.advance(90);
     tidying.set('a', new Promise(() => {}));
     resolve();
-    await tree.system.advance(9);
+    await tree.system.advance(99);
     expect(journal).toEqual(['a stops: shutdown']);
     await tree.system.advance(1);
     await stopping;

@@ -178,7 +178,7 @@ describe('a system under virtual time', () => {
 
   it('throws if zero-delay timers keep the clock from advancing', async () => {
     await using system = testSystem();
-    (await system.spawn(Forever)).tell.poll();
+    (await system.spawn(Forever, undefined, { shutdown: 'kill' })).tell.poll();
     await expect(system.advance(1)).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
   });
 

@@ -93,19 +93,19 @@ it('monitoring or linking to an actor on a node that is down gives one signal ea
   expect(await watcher.ask.downs()).toBe(2);
 });
 
-it('the control messages of a dead node are handled immediately, even if its tells are blocked', async () => {
+it('the frames of a dead node are all read when it exits, even those for a full mailbox', async () => {
   await using stage = new Stage();
   const slow = await stage.system.spawn(Slow, undefined, { node: 'main', mailbox: { capacity: 1 } });
   const target = stage.idOf(slow as never);
   {
     using before = new HostileNode(stage, 1);
-    // More than the overflow allowance. The rest stay in the ring.
+    // More than the overflow allowance.
     for (let n = 0; n < 6_000; n++) await before.say(DATA, { type: FrameType.Tell, target });
     await before.say(REPLY, { type: FrameType.Control, payload: { op: 'no-such' } });
     before.publish();
     end(stage, 1);
     expect(stage.counters.framesRefused).toBe(1);
-    expect(stage.counters.enqueued).toBeLessThan(6_000);
+    expect(stage.counters.enqueued).toBe(6_000);
   }
   await stage.until('a handler to wait', () => waiting.length > 0);
   for (const go of waiting.splice(0)) go();

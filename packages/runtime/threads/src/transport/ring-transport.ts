@@ -208,6 +208,11 @@ export class RingTransport implements Transport {
     return lane === undefined || lane.backlog.hasRoom(target);
   }
 
+  hasUnread(node: number): boolean {
+    this.flushes.flush();
+    return this.dataLane(node)?.isQuiet === false;
+  }
+
   onRoom(node: number, resume: () => void, target?: number): void {
     if (this.hasRoom(node, target)) soon(resume);
     else this.backlogOf(node)?.onRoom(resume, target);

@@ -116,7 +116,7 @@ describe('exploreActors', () => {
     const reports = [];
     for (const budget of faults) reports.push(await exploreActors(keeping('keep', budget)));
     expect(reports.map(({ verdict }) => verdict)).toEqual(['holds', 'holds', 'holds', 'holds']);
-    expect(reports.map(({ runs }) => runs)).toEqual([1, 56, 27, 157]);
+    expect(reports.map(({ runs }) => runs)).toEqual([1, 56, 42, 311]);
   });
 
   it('finds that a crash can lose the last message a node sent, even with redelivery', async () => {

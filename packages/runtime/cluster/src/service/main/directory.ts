@@ -13,7 +13,7 @@ import type { ClusterNode } from '../node/cluster-node.ts';
 type DirectoryMessage =
   | { readonly op: 'cluster-find' | 'cluster-watch' | 'cluster-unwatch'; readonly key: string }
   | { readonly op: 'cluster-offers'; readonly key: string; readonly refs: readonly ActorRef[] }
-  | { readonly op: 'cluster-publish'; readonly topic: string; readonly payload: unknown; readonly canPause?: boolean };
+  | { readonly op: 'cluster-publish'; readonly topic: string; readonly payload: unknown; readonly except?: string[] };
 
 /** How long `find` waits for a process, in milliseconds. */
 const FIND_TIMEOUT = 2_000;
@@ -43,7 +43,7 @@ export class Directory implements RemoteOffers {
     this.receptionist = kernel.use(Receptionist);
     this.receptionist.remote = this;
     const topics = kernel.use(Topics);
-    topics.peers = (topic) => (listedTopics.has(topic) ? this.mains : []);
+    node.topics.mains = this.mains;
     for (const topic of listedTopics) topics.expect(topic);
     const key = ['key', (value: unknown) => typeof value === 'string' && value.length <= KEY_LENGTH_MAX] as const;
     const ownRefs = (value: unknown, from: number): boolean =>
@@ -59,10 +59,12 @@ export class Directory implements RemoteOffers {
         handle: (from, offers) => this.learn(from, offers),
       },
       'cluster-publish': {
-        fields: [['topic', (topic) => listedTopics.has(topic as string)]],
+        fields: [
+          ['topic', (topic) => listedTopics.has(topic as string)],
+          ['except', (names) => names === undefined || Array.isArray(names)],
+        ],
         kind: NEWS,
-        // A process of release 0.7 does not send `canPause`, and would reject a request to pause.
-        handle: (from, { topic, payload, canPause }) => topics.receive(from, topic, payload, canPause !== true),
+        handle: (from, { topic, payload, except = [] }) => topics.relayIn(from, topic, payload, except),
       },
     });
     kernel.events.listen(this);

@@ -4,18 +4,19 @@
  */
 
 import { type AnyDefinition, FrameType, type Kernel, type NodeNetwork, type Transport } from '@troupe/actors';
-import { type Channel, REMOTE_FIRST, type RemoteNodes, Topics } from '@troupe/actors/host';
+import { type Channel, REMOTE_FIRST, type RemoteNodes } from '@troupe/actors/host';
 import { confirmAlive, tick } from '../../core/association.ts';
 import { decodeRecord, encodeRecord, type Fields } from '../broker/records.ts';
 import type { Settings } from '../settings.ts';
-import { type FrameWriter, timeLeftAt } from '../wire/frames.ts';
+import { timeLeftAt } from '../wire/frames.ts';
 import { decodePacket, encodePacket } from '../wire/packet.ts';
 import { Addresses, type Identity } from './addresses.ts';
 import { type Allowed, AllowList, allowedOf } from './allow-list.ts';
 import { ClusterTimers } from './cluster-timers.ts';
+import { ClusterTopics } from './cluster-topics.ts';
 import { Gate } from './gate.ts';
 import { CREDIT_BYTES } from './inbox.ts';
-import { EPOCHS_PER_LIFE, Link, type LinkSetup, newWriter } from './link.ts';
+import { EPOCHS_PER_LIFE, Link, type LinkSetup } from './link.ts';
 import { incarnationOf, NodeTable, type NodeTableMemory } from './node-table.ts';
 import { SnapshotMembers } from './snapshot-members.ts';
 
@@ -71,6 +72,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
   readonly peers: Set<string>;
   snapshots: SnapshotMembers | undefined = undefined;
   channel!: Channel<LocalMessage>;
+  topics!: ClusterTopics;
   /** Lists a definition on all nodes. Workers ask the main node, which replaces this function. */
   onAllow: (entry: Allowed) => Promise<unknown> = (entry) => this.channel.call(0, { op: 'cluster-allow', entry });
   private readonly setup: NodeSetup;
@@ -111,6 +113,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       },
       hasRoom: (node, target) =>
         node < REMOTE_FIRST ? local.hasRoom(node, target) : (this.findLink(node)?.hasRoom(target) ?? true),
+      hasUnread: (node) => local.hasUnread?.(node) ?? true,
       onRoom: (node, resume, target) => {
         const link = this.findLink(node);
         if (node < REMOTE_FIRST) local.onRoom(node, resume, target);
@@ -130,6 +133,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     const addresses = new Addresses(kernel, self, this.table, this.allowed);
     const members = new SnapshotMembers(kernel, this, addresses, self.incarnation);
     if (settings.snapshots) this.snapshots = members;
+    const topics = new Set(this.setup.topics);
     const handshake = encodeRecord(settings.name, { node: addresses.encodeNode(kernel.index) });
     const interval = Math.min(TICK_MAX, settings.peerTimeout / 20);
     const timeoutTicks = Math.ceil(settings.peerTimeout / interval);
@@ -137,7 +141,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     this.linkSetup = {
       kernel,
       addresses,
-      gate: new Gate(kernel, this.allowed, addresses),
+      gate: new Gate(kernel, this.allowed, addresses, topics),
       options: {
         get segmentBytes() {
           return Atomics.load(segmentBytes, 0);
@@ -163,7 +167,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       'cluster-connection': { fields: [], handle: () => this.bus.state },
       'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
     });
-    this.validatePublished();
+    this.topics = new ClusterTopics(this, this.linkSetup, this.links, topics);
     kernel.use(ClusterTimers).every(interval, () => this.tick());
     this.bus.listen(kernel, id, (packet) => this.receive(packet));
   }
@@ -258,24 +262,14 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       kernel.departures.undelivered(kernel.index, node, type, kind, target, sender, correlation, payload);
       return true;
     }
+    // A `down` signal must follow the actor's published payloads too.
+    if (!link.isDirect && (isControl ? type === FrameType.Tell && (given as Fields)['op'] === 'down' : target !== 0))
+      this.topics.beforeFirstMessage(link);
     const timeLeft = deadline === 0 ? 0 : timeLeftAt((this.now ||= kernel.host.clock.now()), deadline);
     const extra = more === undefined ? undefined : linkSetup.addresses.encodeExtra(more);
     link.write({ type, kind, target, sender, correlation, timeLeft, payload, extra }, deadline);
     return link.hasRoom(target);
   };
-
-  /** The main node sends the payloads of workers and entities later, and could not report an error to their publisher. */
-  private validatePublished(): void {
-    const listed = new Set(this.setup.topics);
-    let writer: FrameWriter | undefined;
-    const head = { type: FrameType.Control, kind: 0, target: 0, sender: 0, correlation: 0, timeLeft: 0 };
-    this.kernel.use(Topics).validate = (topic, payload) => {
-      if (this.peers.size === 0 || !listed.has(topic)) return;
-      writer ??= newWriter(this.linkSetup, 'value', () => {});
-      const message = { op: 'cluster-publish', topic, payload, canPause: true };
-      writer.validate({ ...head, payload: message, extra: undefined });
-    };
-  }
 
   private flushSoon(link: Link): void {
     this.unflushed.push(link);

@@ -20,26 +20,32 @@ const OPERATIONS: ReadonlyMap<unknown, 'actor' | 'snapshot' | 'any'> = new Map([
   ...[
     // These refer to a request, monitor, ask or stream between the same two nodes.
     ...['answer', 'demonitor', 'down', 'ask-cancel'],
-    ...['room-needs-barrier', 'room-barrier', 'room-over'],
+    ...['room-needs-barrier', 'room-barrier', 'room-over', 'barrier-read'],
     ...['stream-item', 'stream-end', 'stream-credit', 'stream-cancel'],
     // These concern only the messages between the same two nodes.
     ...['pause-sending', 'sending-paused', 'resume-sending', 'topic-pause', 'topic-resume', 'topic-probe'],
     // These break a backpressure deadlock. They only let messages proceed that were already sent.
     ...['let-go', 'let-through'],
     ...['cluster-find', 'cluster-watch', 'cluster-unwatch', 'cluster-offers', 'cluster-publish'],
-    'cluster-snapshot-nodes',
+    ...['cluster-relayed', 'cluster-snapshot-nodes'],
   ].map((op) => [op, 'any'] as const),
 ]);
+
+/** The control messages that cross processes only on the data lane. */
+const ORDERED: ReadonlySet<unknown> = new Set(['barrier', 'publish']);
 
 export class Gate {
   private readonly kernel: Kernel;
   private readonly allowed: AllowList;
   private readonly addresses: Addresses;
+  /** The names of the listed topics. */
+  private readonly topics: ReadonlySet<unknown>;
   /** The definition that was last found on the list. Entries are never removed. */
   private lastListed: Cell['type'] | undefined = undefined;
 
-  constructor(kernel: Kernel, allowed: AllowList, addresses: Addresses) {
+  constructor(kernel: Kernel, allowed: AllowList, addresses: Addresses, topics: ReadonlySet<unknown>) {
     this.kernel = kernel;
+    this.topics = topics;
     this.allowed = allowed;
     this.addresses = addresses;
   }
@@ -70,6 +76,7 @@ export class Gate {
   outbound(to: number, message: Fields): Fields | undefined {
     const { op, id, ref, from, request } = message;
     if (op === 'down') return { ...message, ref: (ref as ActorRef).id };
+    if (ORDERED.has(op)) return message;
     if (OPERATIONS.has(op)) return mapNodes(message, (node) => this.addresses.encodeNode(node as number));
     if (op !== 'link' && request === undefined) return undefined;
     const { refs, links } = this.kernel;
@@ -106,7 +113,12 @@ export class Gate {
 
   /** Validates and translates a control message on the data lane. @throws TROUPE_FRAME_MALFORMED */
   inOrder(from: number, message: unknown): Fields {
-    if (isFields(message) && (message['op'] === 'room-barrier' || message['op'] === 'room-over')) return message;
+    if (!isFields(message)) throw malformed('frame');
+    const { op, ref, topic } = message;
+    if (op === 'room-barrier' || op === 'room-over' || op === 'barrier') return message;
+    if (op === 'down' && isCount(ref)) return { ...message, ref: this.kernel.refs.passing(from, ref) };
+    // The kernel rejects a payload without a topic, and the session continues.
+    if (op === 'publish') return { ...message, topic: this.topics.has(topic) ? topic : undefined };
     return this.marker(from, message);
   }
 

@@ -41,6 +41,10 @@ export class Link implements core.AssociationEffects {
   readonly backlog: Backlog;
   /** The ticks for which the link has been down and its process has sent no heartbeats. */
   goneTicks = 0;
+  /** Whether published payloads take this link, because the session has carried a tell or an ask. */
+  isDirect = false;
+  /** While it is set, tells and asks wait in the backlog. */
+  private awaited: Promise<unknown> | undefined = undefined;
   private readonly setup: LinkSetup;
   /** The writers of the current session, created on first use. */
   private data: FrameWriter | undefined = undefined;
@@ -81,7 +85,8 @@ export class Link implements core.AssociationEffects {
     const { session } = this.association;
     if (frame.type <= FrameType.Ask) {
       const writer = (this.data ??= this.newWriter('payload'));
-      if (session.dataBytes < DATA_ENCODED_MAX && this.backlog.hasRoom(frame.target)) writer.write(frame);
+      const isOpen = this.awaited === undefined && session.dataBytes < DATA_ENCODED_MAX;
+      if (isOpen && this.backlog.hasRoom(frame.target)) writer.write(frame);
       else {
         writer.validate(frame);
         const { type, kind, target, sender, correlation, payload, extra } = frame;
@@ -89,6 +94,17 @@ export class Link implements core.AssociationEffects {
       }
     } else this.writeControl(frame);
     this.flushSoon();
+  }
+
+  /** Holds back the session's tells and asks until the promise has settled. */
+  holdUntil(promise: Promise<unknown>): void {
+    const release = (): void => {
+      if (this.awaited !== promise) return;
+      this.awaited = undefined;
+      this.drain();
+    };
+    this.awaited = promise;
+    promise.then(release, release);
   }
 
   /** Published payloads have no limit here and use up none, because their publishers are slowed down. */
@@ -163,6 +179,8 @@ export class Link implements core.AssociationEffects {
     const lost = unacknowledged + (this.data?.frames ?? 0);
     this.data = undefined;
     this.control = undefined;
+    this.isDirect = false;
+    this.awaited = undefined;
     this.inbox.endSession();
     if (lost > 0) kernel.deadLetters.count('lost-with-node', lost);
     const level = reason === LEFT && lost === 0 ? 'debug' : 'warn';
@@ -175,7 +193,7 @@ export class Link implements core.AssociationEffects {
   /** Moves frames from the backlog into batches. */
   private drain(): void {
     const { association } = this;
-    if (association.status === 'down') return;
+    if (association.status === 'down' || this.awaited !== undefined) return;
     const now = this.setup.kernel.host.clock.now();
     const writer = (this.data ??= this.newWriter('payload'));
     this.backlog.drain(({ type, kind, target, sender, correlation, deadline, payload, extra }) => {

@@ -154,7 +154,8 @@ export class Lane {
 
   /** Whether the first frame is a message that the explorer may drop. */
   get mayLose(): boolean {
-    return this.kind === DATA && this.frames.length > 0 && !this.isHeldUp && this.parked === undefined;
+    // Only the exit of a node can lose a signal or a barrier, which have no target.
+    return this.kind === DATA && (this.frames[0]?.target ?? 0) !== 0 && !this.isHeldUp && this.parked === undefined;
   }
 
   /** Drops the first frame and counts it as lost with a node. */
@@ -288,7 +289,7 @@ export class Lane {
   /** Describes a frame for the trace. */
   private textOf(type: FrameType, kind: number, target: number): string {
     if (this.kind === REPLY) return type === FrameType.Control ? 'control' : 'answer';
-    if (target === 0) return 'marker';
+    if (target === 0) return 'control';
     const ref = this.from.kernel.refs.known(this.to.index, target);
     return `${type === FrameType.Ask ? 'ask' : 'tell'} ${ref.interface.kinds[kind] ?? 'signal'} to ${ref}`;
   }

@@ -1,0 +1,171 @@
+/**
+ * The wait of an orderly stop for the messages that were sent before it. A marker at the end of the mailbox separates
+ * them from later ones, so handling a message costs nothing extra. The actor runs as usual until it takes the marker,
+ * and may fail and restart meanwhile.
+ */
+
+import type { AskRequest } from '../ask/ask-request.ts';
+import type { PendingAsk } from '../ask/pending-ask.ts';
+import { TimerMessage } from '../cell/actor-timers.ts';
+import { ASK, type Cell, KIND_MASK } from '../cell/cell.ts';
+import { Signal } from '../definition/actor-type.ts';
+import type { Milliseconds } from '../host/host.ts';
+import type { Timer } from '../kernel/timers.ts';
+import type { Taken } from '../mailbox/message-queue.ts';
+import type { ActorRef } from '../send/ref.ts';
+import { CHILD_DEFAULTS } from '../supervision/policy.ts';
+
+/** The interval at which the wait checks whether the actor is waiting for the caller of the stop. */
+const CYCLE_CHECK: Milliseconds = 100;
+
+/** How long the last handler runs before it is interrupted, if the `shutdown` time is unlimited. It may be a loop. */
+const HANDLER_MAX = CHILD_DEFAULTS.shutdown as Milliseconds;
+
+export interface WaitOptions {
+  /** The part of the actor's `shutdown` time that has already passed. */
+  readonly used?: Milliseconds;
+  /** The actor that may be waiting for the stop. */
+  readonly by?: ActorRef | undefined;
+}
+
+export class EarlierMessages {
+  private readonly cell: Cell;
+  private readonly since: Milliseconds;
+  private readonly onEnd: (unhandled: number) => void;
+  /** The longest wait. It applies if the `shutdown` time is unlimited and only the running handler is awaited. */
+  private readonly timeMax: Milliseconds;
+  /** Whether the handler that was running at the start is still running. */
+  private isSameHandler: boolean;
+  /** Set when the marker has been reached: the number of the last call of `ctx.later` that an earlier tell has made. */
+  private lastCall: number | undefined = undefined;
+  private timer: Timer | undefined = undefined;
+  private cycleTimer: Timer | undefined = undefined;
+
+  /**
+   * Calls `onEnd` when the actor has handled its current messages, its time is up or it has stopped. The argument is
+   * the number of those tells that it has not handled. Asks do not count, because their callers get an error.
+   */
+  static wait(cell: Cell, options: WaitOptions, onEnd: (unhandled: number) => void): void {
+    const time = timeLeft(cell, options.used ?? 0);
+    const hasMessages = cell.waiting(cell.depth).some((each) => isSent(cell, each)) || cell.cold?.later?.hasTells();
+    const timeMax = hasMessages || Number.isFinite(time) ? Number.POSITIVE_INFINITY : HANDLER_MAX;
+    if (time > 0 && (hasMessages || mustFinish(cell, Math.min(time, timeMax))))
+      new EarlierMessages(cell, options, timeMax, onEnd);
+    else onEnd(unhandledTells(cell, undefined));
+  }
+
+  private constructor(
+    cell: Cell,
+    { used = 0, by }: WaitOptions,
+    timeMax: Milliseconds,
+    onEnd: (unhandled: number) => void,
+  ) {
+    const { timers, lifecycle } = cell.kernel;
+    const cold = cell.ensureCold();
+    this.cell = cell;
+    this.since = timers.now() - used;
+    this.timeMax = timeMax;
+    this.onEnd = onEnd;
+    this.isSameHandler = cell.isBusy;
+    if (cell.isBusy)
+      (cold.idle ??= []).push(() => {
+        this.isSameHandler = false;
+        cold.isOverdue = false;
+      });
+    (cold.earlier ??= new Set()).add(this);
+    cell.signalBehind(Signal.Step, this.marker);
+    lifecycle.limits.add(this.measure);
+    this.measure();
+    if (by !== undefined) this.watchCycle(by, undefined);
+  }
+
+  /** Ends the wait because the actor is stopping for another reason. Call it before the mailbox is emptied. */
+  abandon(): void {
+    const unhandled = this.close();
+    (this.cell.ensureCold().ends ??= new Set()).add(() => this.onEnd(unhandled));
+  }
+
+  private readonly marker = (): void => {
+    const { cell } = this;
+    if (!cell.cold?.earlier?.has(this)) return;
+    const { later } = cell.cold;
+    this.lastCall ??= later?.calls ?? 0;
+    // A signal follows the `done` callbacks, and stays ahead of later messages.
+    if (later?.hasTells(this.lastCall)) later.afterNextWork(() => cell.signal(Signal.Step, this.marker));
+    else this.onEnd(this.close());
+  };
+
+  private readonly measure = (): void => {
+    const { timers } = this.cell.kernel;
+    timers.cancel(this.timer);
+    const used = timers.now() - this.since;
+    const time = Math.min(timeLeft(this.cell, used), this.timeMax - used);
+    if (time !== Number.POSITIVE_INFINITY) this.timer = timers.after(time, () => this.timeOut());
+  };
+
+  private timeOut(): void {
+    const { cell } = this;
+    const cold = cell.ensureCold();
+    cold.hasWaited = true;
+    // A handler that nothing can interrupt does not get its time twice.
+    cold.isOverdue = this.isSameHandler && cell.ctx?.isInterruptible === false && cell.policy.shutdown !== 'infinity';
+    this.onEnd(this.close());
+  }
+
+  /** The caller cannot answer an ask while it awaits the stop, so an ask to it that stays open ends the wait. */
+  private watchCycle(by: ActorRef, previous: PendingAsk | undefined): void {
+    const { probes, timers } = this.cell.kernel;
+    this.cycleTimer = timers.after(CYCLE_CHECK, () => {
+      const ask = probes.openAsks(this.cell).find(({ target, isLeft }) => target === by && !isLeft);
+      if (ask !== undefined && ask === previous) this.onEnd(this.close());
+      else this.watchCycle(by, ask);
+    });
+  }
+
+  private close(): number {
+    const { cell } = this;
+    const { timers, lifecycle } = cell.kernel;
+    cell.cold?.earlier?.delete(this);
+    timers.cancel(this.timer);
+    timers.cancel(this.cycleTimer);
+    lifecycle.limits.delete(this.measure);
+    return this.lastCall === undefined ? unhandledTells(cell, this.marker) : stashedTells(cell);
+  }
+}
+
+const timeLeft = (cell: Cell, used: Milliseconds): Milliseconds =>
+  cell.cold?.hasWaited || used === Number.POSITIVE_INFINITY ? 0 : cell.kernel.timeToEnd(cell.policy, used);
+
+/** Whether a message is a tell or an ask that its sender still expects to be handled. */
+const isSent = ({ type }: Cell, { kind, origin }: Taken): boolean =>
+  (kind & KIND_MASK) < type.signals &&
+  ((kind & ASK) === 0 ? !(origin instanceof TimerMessage) : !(origin as AskRequest).settled);
+
+const isTell = (cell: Cell, message: Taken): boolean => (message.kind & ASK) === 0 && isSent(cell, message);
+
+/**
+ * Whether the running handler must be given time. One that has taken `ctx.signal` expects to be interrupted, and one
+ * that sleeps for longer cannot finish anyway.
+ */
+function mustFinish(cell: Cell, time: Milliseconds): boolean {
+  const { ctx, kernel } = cell;
+  if (!cell.isBusy || ctx === undefined || ctx.hasTakenSignal) return false;
+  if (ctx.sleeps > 0 && ctx.sleepsUntil > kernel.timers.now() + time) return false;
+  const { kind } = ctx.suspended ?? kernel.dispatcher;
+  return isSent(cell, { kind, payload: undefined, origin: ctx.askRequest ?? ctx.held });
+}
+
+function unhandledTells(cell: Cell, marker: unknown): number {
+  let count = stashedTells(cell);
+  for (const message of cell.waiting(cell.depth)) {
+    if (marker !== undefined && message.payload === marker) break;
+    if (isTell(cell, message)) count++;
+  }
+  return count;
+}
+
+function stashedTells(cell: Cell): number {
+  let count = 0;
+  for (const message of cell.cold?.stash?.all() ?? []) if (isTell(cell, message)) count++;
+  return count;
+}
