@@ -1,5 +1,6 @@
 /** What one process knows about its group, merged from its stores and from the reports of other members. It does no I/O. */
 import type { NodeId } from '@troupe/protocol';
+import type { MemberRole } from '../members/member-group.ts';
 import {
   type ByMember,
   type Decision,
@@ -44,9 +45,14 @@ export class GroupKnowledge {
     return this.#intents.get(member)?.intent;
   }
 
-  decide(member: NodeId, intent: Intent, wall: number): void {
+  intendedRoleOf(member: NodeId): MemberRole | undefined {
+    const { intent, role } = this.#intents.get(member) ?? {};
+    return role ?? (intent === 'expected' ? 'voter' : undefined);
+  }
+
+  decide(member: NodeId, intent: Intent, wall: number, role?: MemberRole): void {
     const revision = Math.max(Math.floor(wall), (this.#intents.get(member)?.revision ?? 0) + 1);
-    remember(this.#intents, member, { intent, revision });
+    remember(this.#intents, member, { intent, revision, ...(role && { role }) });
   }
 
   /** Adds the record of a store in this process. */

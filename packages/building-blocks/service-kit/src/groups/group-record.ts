@@ -5,6 +5,7 @@
  * member sees it. A store that lacks a remembered stamp is therefore an older copy, and never the result of a crash.
  */
 import type { NodeId } from '@troupe/protocol';
+import type { MemberRole } from '../members/member-group.ts';
 
 /** A point in the history of a store. */
 export interface Stamp {
@@ -22,6 +23,8 @@ export type Intent = 'expected' | 'member' | 'removed';
 export interface Decision {
   readonly intent: Intent;
   readonly revision: number;
+  /** The role that an unfinished change gives the member. An `expected` member without it becomes a voter. */
+  readonly role?: MemberRole;
 }
 
 export type ByMember<T> = readonly (readonly [NodeId, T])[];

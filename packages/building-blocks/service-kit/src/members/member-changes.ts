@@ -36,8 +36,9 @@ export interface MemberChanges {
    */
   removeMember(member: string, options?: RequestOptions): Promise<void>;
   /**
-   * Removes a member whose store is lost, damaged or outdated, and adds it again like `addMember`. What is left of its store is
-   * moved to the subdirectory `.replaced`. The group is not healthy until the member votes again.
+   * Removes a member whose store is lost, damaged or outdated, and adds it again in the same role. What is left of its
+   * store is moved to the subdirectory `.replaced`. The group is not healthy until the member is back. Concurrent
+   * replacements of running members take turns.
    *
    * @throws (rejects) as `addMember` does
    */
@@ -121,20 +122,26 @@ class Change {
     if (!isLocal && node !== undefined) throw optionInvalid('node', 'absent for a member of another process', node);
     const [first] = this.#groups;
     if (first?.admit !== undefined) return await first.admit(member, { ...this.#options, ...this.#left() }, replaces);
+    const role = replaces ? undefined : 'voter';
+    const roles: MemberRole[] = [];
+    for (const group of isLocal ? [] : this.#groups)
+      roles.push((await group.prepareInvitation?.(member, this.#left(), role)) ?? 'voter');
     if (replaces) await this.remove(member, true);
-    if (!isLocal) return await this.#step(this.#invite(member));
+    if (!isLocal) return await this.#step(this.#invite(member, roles));
     for (const group of this.#groups) {
-      await this.#step(group.add(member, { ...this.#options, ...this.#left() }));
+      await this.#step(group.add(member, { ...this.#options, ...this.#left() }, role));
       this.#hasBegun = true;
     }
   }
 
-  async #invite(member: string): Promise<void> {
+  /** @param roles the member's role in each group */
+  async #invite(member: string, roles: readonly MemberRole[]): Promise<void> {
     const { host, name } = this.#lifetime;
-    const isVoter = async (): Promise<boolean> =>
-      (await this.list(this.#left())).get(member) === 'voter' &&
-      !(await Promise.all(this.#groups.map((group) => group.isRunning?.(member)))).includes(false);
-    if (await isVoter()) return;
+    const hasJoined = async (): Promise<boolean> =>
+      (await Promise.all(this.#groups.map((group) => group.list(this.#left())))).every(
+        (list, at) => list.get(member) === roles[at],
+      ) && !(await Promise.all(this.#groups.map((group) => group.isRunning?.(member)))).includes(false);
+    if (await hasJoined()) return;
     this.#hasBegun = true;
     await using invitations = new AsyncDisposableStack();
     for (const group of this.#groups) invitations.use(await invite(host, group.name, member));
@@ -142,7 +149,7 @@ class Change {
       const pause = Math.min((host.now() - begin) / 4, POLL_MILLISECONDS_MAX, this.#left().timeout - POLL_MILLISECONDS);
       await host.sleep(Math.max(POLL_MILLISECONDS, Math.floor(pause)));
       try {
-        if (await isVoter()) return;
+        if (await hasJoined()) return;
       } catch (error) {
         if (this.#left().timeout > 0) throw error;
       }

@@ -29,8 +29,14 @@ export interface MemberGroup {
   canStart(member: string, node: string | undefined): boolean;
   /** Returns the members that a majority has confirmed. */
   list(options: RequestOptions): Promise<Map<string, MemberRole>>;
-  /** Starts the member in this process with an empty store, and makes it a voter. A voter keeps a usable store. */
-  add(member: string, options: AddMemberOptions): Promise<void>;
+  /**
+   * Starts the member in this process with an empty store, and adds it. A member that has its role keeps a usable store.
+   *
+   * @param role by default, the role that the member has or had before its replacement. A new member becomes a voter.
+   */
+  add(member: string, options: AddMemberOptions, role?: 'voter'): Promise<void>;
+  /** @internal Returns the role that `add` will give the member in its own process, after setting it to `role`. */
+  prepareInvitation?(member: string, options: RequestOptions, role?: 'voter'): Promise<MemberRole>;
   /** @internal Does a whole addition or replacement, also that of another process's member. */
   admit?(member: string, options: AddMemberOptions, replaces: boolean): Promise<void>;
   /** @internal Compares the states of the members. */

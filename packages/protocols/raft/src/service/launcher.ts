@@ -1,6 +1,5 @@
 /** Creates the stores of members and spawns their actors. Only a handle that knows the group's storage has a launcher. */
 
-import { join } from 'node:path';
 import { memberName, type OwnedRef, optionInvalid, type Ref } from '@troupe/actors';
 import { isTroupeError, type NodeId, type Ticks, type TroupeError } from '@troupe/protocol';
 import { restoredPages } from '@troupe/replication/internal';
@@ -9,16 +8,15 @@ import {
   type GroupName,
   type Lifetime,
   locationOf,
+  type MemberRole,
   type Placement,
   type PreparedGroup,
   prepareGroup,
   type RestorePlan,
-  removeDurably,
   replaceOrigin,
   type StorageOption,
   type StoreLocation,
   spawnMember,
-  writeDurably,
 } from '@troupe/service-kit';
 import { type RecordKeeper, warnOfUnusedStores } from '@troupe/service-kit/internal';
 import { runsUserCode } from '@troupe/state-machine/internal';
@@ -26,9 +24,10 @@ import type { Volume } from '@troupe/storage';
 import { type LogPosition, RAFT_DEFAULTS } from '../index.ts';
 import { createStores, firstRecords, makeJoining } from './bootstrap.ts';
 import type { RaftDefinition } from './define-raft.ts';
+import { beginJoin, finishJoin, isHalfCreated, joiningRole } from './store/join-markers.ts';
 import { isLost, volumes } from './store/locations.ts';
 import { isUnused, memberStore, RaftStore } from './store/raft-store.ts';
-import { beginReplacement, finishReplacement, isBeingReplaced } from './store/replaced-stores.ts';
+import { beginReplacement, finishReplacement, isBeingReplaced, markReplacement } from './store/replaced-stores.ts';
 import { leadersAhead, remoteStatuses } from './store-age.ts';
 
 export const groupName = (group: string): GroupName => ({ protocol: 'raft', group });
@@ -42,10 +41,9 @@ export interface LaunchPlan {
   readonly restore?: RestorePlan | undefined;
   /** With `processes`, the option `node`. */
   readonly node?: string | undefined;
+  /** The nodes of the listed members that do not start, because their stores are incomplete. */
+  readonly leftOut?: ReadonlyMap<NodeId, string>;
 }
-
-/** A file in the store of a member whose join is not finished. */
-const JOINING = { name: 'joining', text: '{"version":1}\n' } as const;
 
 export class Launcher {
   /** How far the store of a follower outside the thrifty quorum may lag. */
@@ -55,8 +53,8 @@ export class Launcher {
   private readonly name: string;
   private readonly prepared: PreparedGroup;
   private readonly thriftyTicks: Ticks;
-  /** The members whose join this handle has begun and not finished. */
-  private readonly joining = new Set<NodeId>();
+  /** The members whose join this handle has begun and not finished, with their roles. */
+  private readonly joining = new Map<NodeId, MemberRole>();
 
   private constructor({ host, name }: Lifetime, plan: LaunchPlan, prepared: PreparedGroup) {
     const { machine, placement, storage } = plan;
@@ -123,7 +121,7 @@ export class Launcher {
       .use(location, undefined, (volume) => ({ lastIndex: memberStore(volume).lastIndex, isBlank: isBlank(volume) }))
       .catch((error: unknown) => (isTroupeError(error, 'TROUPE_STORAGE_LOCKED') ? Promise.reject(error) : undefined));
     if (log === undefined) return undefined;
-    if (log.isBlank && !(await host.disk.exists(join(location.path, JOINING.name))))
+    if (log.isBlank && (await joiningRole(host.disk, location)) === undefined)
       return isSuspect ? 'unfinished' : undefined;
     const statuses = this.isClustered ? await remoteStatuses(host, groupName(this.name)) : [];
     const witnesses = log.lastIndex < record.positionOf(self) ? [self] : leadersAhead(statuses, self, log.lastIndex);
@@ -149,7 +147,8 @@ export class Launcher {
 
   /** Like `nodeOf`, but a member keeps the node that the options give it. */
   placedNodeOf(self: NodeId): string {
-    return this.plan.placement.local.get(self) ?? this.plan.node ?? this.nodeOf(self);
+    const { placement, leftOut, node } = this.plan;
+    return placement.local.get(self) ?? leftOut?.get(self) ?? node ?? this.nodeOf(self);
   }
 
   /** @throws TROUPE_OPTION_INVALID, TROUPE_NODE_UNKNOWN */
@@ -162,12 +161,12 @@ export class Launcher {
   async reasonToJoin(self: NodeId): Promise<'lost' | 'interrupted' | undefined> {
     const location = this.inspectable(self);
     if (location === undefined) return undefined;
-    if (this.isOutdated(self)) return 'lost';
+    if (this.isOutdated(self) || (await isHalfCreated(this.host.disk, location))) return 'lost';
     const isEmpty = await volumes
       .on(this.host.disk)
       .use(location, undefined, isBlank)
       .catch((error: unknown) => (isLost(error) ? 'lost' : Promise.reject(error)));
-    if (isEmpty !== 'lost' && (await this.isJoining(self, false))) return 'interrupted';
+    if (isEmpty !== 'lost' && (await this.joiningAs(self, false)) !== undefined) return 'interrupted';
     return isEmpty === false ? undefined : 'lost';
   }
 
@@ -180,10 +179,15 @@ export class Launcher {
     return (await this.reasonToJoin(self)) === 'lost';
   }
 
-  /** Moves the store of a former member out of the way. It is never deleted. */
+  /** Moves the store of a former member out of the way. It is never deleted. After a kill, the next start continues. */
   async moveStoreAway(self: NodeId): Promise<void> {
     const location = this.inspectable(self);
-    if (location !== undefined) await beginReplacement(this.host, location);
+    if (location === undefined) return;
+    const { disk } = this.host;
+    // `beginJoin` deletes a store that has never run.
+    if ((await disk.exists(location.path)) && !(await isHalfCreated(disk, location)))
+      await beginReplacement(this.host, location);
+    else if ((this.record.intentOf(self) ?? 'member') !== 'member') await markReplacement(disk, location);
   }
 
   /** @throws TROUPE_OPTION_INVALID if the member belongs in another process */
@@ -194,26 +198,29 @@ export class Launcher {
   }
 
   /** Creates the empty store of a joining member. A member in memory has none. */
-  async makeStore(self: NodeId, joinedAfter: LogPosition): Promise<void> {
+  async makeStore(self: NodeId, role: MemberRole, joinedAfter: LogPosition): Promise<void> {
     const { disk } = this.host;
-    const location = this.prepared.locate(self);
-    if (location !== null) {
-      await makeJoining(location, joinedAfter, this.plan.machine.settings.openVolume, disk);
-      const origin = await this.prepared.originForJoin();
-      if (origin !== undefined) await replaceOrigin(location, origin, disk);
-    }
-    await this.record.created(self);
-    await this.prepared.joined(self);
-    this.joining.add(self);
-    const marker = this.markerOf(self);
-    if (marker !== undefined) await writeDurably(disk, marker, JOINING.text);
+    const create = async (): Promise<void> => {
+      const location = this.prepared.locate(self);
+      if (location !== null) {
+        await makeJoining(location, joinedAfter, this.plan.machine.settings.openVolume, disk);
+        const origin = await this.prepared.originForJoin();
+        if (origin !== undefined) await replaceOrigin(location, origin, disk);
+      }
+      await this.record.created(self);
+      await this.prepared.joined(self);
+      this.joining.set(self, role);
+    };
+    const location = this.inspectable(self);
+    await (location === undefined ? create() : beginJoin(disk, location, role, create));
   }
 
-  /** Whether a join has created this member and has not finished. Without a store, that ends when the member stops. */
-  async isJoining(self: NodeId, isRunning: boolean): Promise<boolean> {
-    if (this.isOutdated(self)) return false;
-    const marker = this.markerOf(self);
-    return marker === undefined ? isRunning && this.joining.has(self) : await this.host.disk.exists(marker);
+  /** Returns the role of a join that has created this member and has not finished. Without a store, a stop ends it. */
+  async joiningAs(self: NodeId, isRunning: boolean): Promise<MemberRole | undefined> {
+    if (this.isOutdated(self)) return undefined;
+    const location = this.inspectable(self);
+    if (location !== undefined) return await joiningRole(this.host.disk, location);
+    return isRunning ? this.joining.get(self) : undefined;
   }
 
   async finishJoin(self: NodeId): Promise<void> {
@@ -221,7 +228,7 @@ export class Launcher {
     const location = this.inspectable(self);
     if (location === undefined) return;
     await finishReplacement(this.host.disk, location);
-    await removeDurably(this.host.disk, join(location.path, JOINING.name));
+    await finishJoin(this.host.disk, location);
   }
 
   /** Returns what `RaftStore.everMembers` of a stopped member holds. The member itself reports an unreadable store. */
@@ -232,11 +239,6 @@ export class Launcher {
       if (isTroupeError(error, 'TROUPE_STORAGE_LOCKED')) throw error;
       return undefined;
     });
-  }
-
-  private markerOf(self: NodeId): string | undefined {
-    const location = this.inspectable(self);
-    return location && join(location.path, JOINING.name);
   }
 
   /** A custom `openVolume` may give paths any meaning. */
@@ -292,6 +294,7 @@ export async function withJoinedMember(
     return storage.join === true ? withSelf : placement;
   }
   if ((await host.whereis(memberName(name, self))) !== undefined) return placement;
+  if (storage.join !== true && (await isHalfCreated(host.disk, location))) return placement;
   try {
     await readEverMembers(host, location);
     return withSelf;
@@ -304,17 +307,30 @@ export async function withJoinedMember(
   }
 }
 
-/** Returns the local members whose replacement was interrupted, and a plan that continues it as a join. */
-export async function resumeReplacements(
-  { host: { disk }, name }: Lifetime,
+/**
+ * Returns the local members whose replacement was interrupted, and a plan that continues it as a join. Unless it joins
+ * anyway, a member is left out if a kill has interrupted the creation of its store. The group does not have it yet.
+ */
+export async function resumeChanges(
+  { host: { disk, log, process }, name }: Lifetime,
   plan: LaunchPlan,
 ): Promise<{ readonly plan: LaunchPlan; readonly replaced: readonly NodeId[] }> {
   const { machine, placement, storage } = plan;
   const replaced: NodeId[] = [];
   if (storage === 'memory' || machine.settings.openVolume !== undefined) return { plan, replaced };
-  for (const self of placement.local.keys())
-    if (await isBeingReplaced(disk, locationOf(disk.resolve(storage.directory), name, self))) replaced.push(self);
-  return { plan: replaced.length > 0 ? { ...plan, storage: { ...storage, join: true } } : plan, replaced };
+  const locate = (self: NodeId): StoreLocation => locationOf(disk.resolve(storage.directory), name, self);
+  // A process that has been added need not be listed.
+  for (const self of placement.isClustered ? [process as NodeId] : placement.local.keys())
+    if (await isBeingReplaced(disk, locate(self))) replaced.push(self);
+  const [local, leftOut] = [new Map(placement.local), new Map<NodeId, string>()];
+  for (const [member, node] of storage.join === true ? [] : placement.local) {
+    if (replaced.includes(member) || !(await isHalfCreated(disk, locate(member)))) continue;
+    log.warn({ name, member }, 'a member does not start, because its addition was interrupted: repeat the call');
+    local.delete(member);
+    leftOut.set(member, node);
+  }
+  const resumed = { ...plan, placement: { ...placement, local }, leftOut };
+  return { plan: replaced.length > 0 ? { ...resumed, storage: { ...storage, join: true } } : resumed, replaced };
 }
 
 /** A join that was killed before it wrote its marker leaves an unused store that knows no founders. */

@@ -1,13 +1,25 @@
 /** Implements the member changes that all services on Raft share, with joins and removals. */
+import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
-import type { AddMemberOptions, Lifetime, MemberGroup, MemberRole, RequestOptions } from '@troupe/service-kit';
+import {
+  type AddMemberOptions,
+  createError,
+  type Lifetime,
+  type MemberGroup,
+  type MemberRole,
+  type RequestOptions,
+} from '@troupe/service-kit';
+import type { RecordKeeper } from '@troupe/service-kit/internal';
 import { type Configuration, membersOf } from '../index.ts';
 import { confirmedStatus } from './client/membership-checks.ts';
+import { raftError } from './errors.ts';
 import type { Launcher } from './launcher.ts';
 import { type Membership, roleOf } from './membership.ts';
 import type { Roster } from './roster.ts';
 
 const STATUS_MILLISECONDS = 1_000;
+/** The pause of a replacement that waits for another. Each attempt asks all processes. */
+const TURN_POLL_MILLISECONDS = 100;
 
 export class RaftMemberGroup implements MemberGroup {
   readonly name: string;
@@ -15,7 +27,7 @@ export class RaftMemberGroup implements MemberGroup {
   readonly #roster: Roster;
   readonly #membership: Membership;
   /** An invitation and a call may add the same member. The second must not move the store of the first away. */
-  #adding: Promise<unknown> = Promise.resolve();
+  readonly #turns = new Map<NodeId, Promise<unknown>>();
 
   constructor(lifetime: Lifetime, roster: Roster, membership: Membership) {
     this.name = lifetime.name;
@@ -46,20 +58,42 @@ export class RaftMemberGroup implements MemberGroup {
     return (await this.#roster.members.ask(nodeId(member), { kind: 'status' }, STATUS_MILLISECONDS)).kind === 'replied';
   }
 
-  add(member: string, options: AddMemberOptions): Promise<void> {
-    const adding = this.#adding.then(() => this.#add(nodeId(member), options));
-    this.#adding = adding.catch(() => {});
-    return adding;
+  add(member: string, options: AddMemberOptions, role?: 'voter'): Promise<void> {
+    const id = nodeId(member);
+    return this.#inTurn(id, () => this.#add(id, options, role));
   }
 
-  async remove(member: string, options: RequestOptions, returns = false): Promise<boolean> {
-    const { record } = this.#roster;
+  async prepareInvitation(member: string, options: RequestOptions, role?: 'voter'): Promise<MemberRole> {
     const id = nodeId(member);
+    const { record } = this.#roster;
+    const planned = await plannedRole(record, await this.#configuration(id, options), id);
+    if (planned === 'voter') return planned;
+    if (role !== undefined) {
+      await record.setRole(id, role);
+      return role;
+    }
+    if (clusterSupports(this.#lifetime.host.owner, '0.9')) return planned;
+    const message = `Cannot replace the ${planned} ${id} in '${this.name}': a process of the cluster runs Troupe 0.8, which would make it a voter. Upgrade every process to 0.9 first.`;
+    throw createError('TROUPE_SERVICE_FEATURE_UNAVAILABLE', message, { name: this.name, release: '0.9' });
+  }
+
+  remove(member: string, options: RequestOptions, returns = false): Promise<boolean> {
+    const id = nodeId(member);
+    // A permanent removal does not wait for an addition, because it may abandon that.
+    return returns ? this.#inTurn(id, () => this.#remove(id, options, true)) : this.#remove(id, options, false);
+  }
+
+  /** @param role the role in which the member returns. By default it keeps its own. */
+  async #remove(id: NodeId, options: RequestOptions, returns: boolean, role?: MemberRole): Promise<boolean> {
+    const { record } = this.#roster;
     let wasMember = false;
-    for (const left = this.#timeLeft(options); membersOf(await this.#configuration(id, left())).includes(id);) {
-      if (returns && !wasMember) await record.setIntent(id, 'expected');
+    for (const left = this.#timeLeft(options); ;) {
+      const configuration = await this.#configuration(id, left());
+      if (!membersOf(configuration).includes(id)) break;
       wasMember = true;
-      await this.#membership.remove(id, left()).catch((error: unknown) => {
+      const next = returns ? (role ?? (await plannedRole(record, configuration, id))) : undefined;
+      const begin = next && ((voters: readonly NodeId[]) => this.#beginReplacement(record, id, next, voters));
+      await this.#membership.remove(id, left(), begin).catch((error: unknown) => {
         // The configuration shows the outcome, also that of a concurrent removal.
         const mayBeDone =
           isTroupeError(error, 'TROUPE_RAFT_OUTCOME_UNKNOWN') || isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE');
@@ -73,33 +107,72 @@ export class RaftMemberGroup implements MemberGroup {
     return wasMember || wasIntended;
   }
 
+  /**
+   * Records a replacement before its removal. A running voter first waits for the other replacements, which would
+   * otherwise shrink the group to one copy of its data. The removal commits only if these are still the voters, so of two
+   * concurrent ones the second is checked again, and then finds the record of the first.
+   *
+   * @throws (rejects) TROUPE_RAFT_CHANGE_IN_PROGRESS
+   */
+  async #beginReplacement(
+    record: RecordKeeper,
+    id: NodeId,
+    role: MemberRole,
+    voters: readonly NodeId[],
+  ): Promise<void> {
+    await record.readDecisions();
+    const absent = record.expected.find(
+      (other) => !voters.includes(other) && record.intendedRoleOf(other) !== 'learner',
+    );
+    if (absent !== undefined && voters.includes(id) && (await this.isRunning(id))) {
+      await this.#roster.members.pause(TURN_POLL_MILLISECONDS);
+      const message = `Cannot replace ${id}: the replacement of ${absent} is not finished. Repeat it, or remove ${absent}.`;
+      throw raftError('TROUPE_RAFT_CHANGE_IN_PROGRESS', message, { node: id, absent });
+    }
+    await record.setRole(id, role, 'expected');
+  }
+
   async #mustBeGoneOrRetryable(id: NodeId, error: unknown, options: RequestOptions): Promise<void> {
     const configuration = await this.#configuration(id, options).catch(() => Promise.reject(error));
     if (membersOf(configuration).includes(id) && isTroupeError(error, 'TROUPE_RAFT_INVALID_CHANGE')) throw error;
   }
 
-  async #add(id: NodeId, { node: given, ...options }: AddMemberOptions): Promise<void> {
+  async #add(id: NodeId, { node: given, ...options }: AddMemberOptions, asked: MemberRole | undefined): Promise<void> {
     const launcher = this.#roster.launcher as Launcher;
+    const { record } = launcher;
     const left = this.#timeLeft(options);
     const isRunning = (await this.#roster.running(id)) !== undefined;
     const node = given ?? launcher.placedNodeOf(id);
     // An interrupted join keeps its store. It may already be a voter that the majority needs.
-    if (!(await launcher.isJoining(id, isRunning))) {
-      const configuration = await this.#configuration(id, left());
-      if (configuration.learners.includes(id) && isRunning)
-        return void (await this.#membership.change(
-          { kind: 'simple', change: { kind: 'add-voter', node: id } },
-          left(),
-          true,
-        ));
-      const isVoter = configuration.voters.includes(id) && !configuration.witnesses.includes(id);
-      if (isVoter && isRunning) return;
-      await launcher.record.mustAdmit();
-      if (isVoter && !(await launcher.hasLostData(id))) return await this.#roster.startLater(id, node);
-      await this.remove(id, left(), true);
-      await launcher.moveStoreAway(id);
+    const interrupted = await launcher.joiningAs(id, isRunning);
+    if (interrupted !== undefined) {
+      const joined = await this.#membership.join(id, { ...left(), node, as: interrupted }, true);
+      if (asked === undefined || asked === roleOf(joined, id)) return;
     }
-    await this.#membership.join(id, { ...left(), node });
+    const configuration = await this.#configuration(id, left());
+    const current = membersOf(configuration).includes(id) ? roleOf(configuration, id) : undefined;
+    const role = asked ?? (await plannedRole(record, configuration, id));
+    if (isRunning || interrupted !== undefined) {
+      if (current === 'learner' && role === 'voter') return await this.#promote(id, left());
+      if (current === role) return;
+    }
+    await record.mustAdmit();
+    if (current === role && !(await launcher.hasLostData(id))) return await this.#roster.startLater(id, node);
+    await this.#remove(id, left(), true, role);
+    await launcher.moveStoreAway(id);
+    await this.#membership.join(id, { ...left(), node, as: role });
+  }
+
+  async #promote(id: NodeId, options: RequestOptions): Promise<void> {
+    const { record } = this.#roster;
+    await this.#membership.change({ kind: 'simple', change: { kind: 'add-voter', node: id } }, options, true);
+    if (record.intendedRoleOf(id) !== undefined) await record.setIntent(id, 'member');
+  }
+
+  #inTurn<T>(id: NodeId, work: () => Promise<T>): Promise<T> {
+    const turn = (this.#turns.get(id) ?? Promise.resolve()).then(work, work);
+    this.#turns.set(id, turn);
+    return turn;
   }
 
   async #configuration(id: NodeId, options: RequestOptions): Promise<Configuration> {
@@ -111,4 +184,12 @@ export class RaftMemberGroup implements MemberGroup {
     const deadline = host.now() + (options.timeout ?? Infinity);
     return () => ({ ...options, timeout: Math.max(0, deadline - host.now()) });
   }
+}
+
+/** Returns the role in which a member joins again. During an unfinished change, the configuration lacks that role. */
+async function plannedRole(record: RecordKeeper, configuration: Configuration, id: NodeId): Promise<MemberRole> {
+  const current = roleOf(configuration, id);
+  if (current === 'voter' && configuration.voters.includes(id)) return current;
+  await record.readDecisions();
+  return record.intendedRoleOf(id) ?? current;
 }

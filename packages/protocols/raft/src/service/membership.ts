@@ -55,6 +55,9 @@ export interface JoinOptions extends RequestOptions {
   readonly as?: JoinRole;
 }
 
+/** The last step before each attempt of a change, which commits only if these are still the voters. */
+type OnChecked = (voters: readonly NodeId[]) => Promise<void>;
+
 export class Membership {
   private readonly roster: Roster;
   private readonly members: Members;
@@ -70,7 +73,8 @@ export class Membership {
     this.admin = admin;
   }
 
-  async join(member: string, options: JoinOptions): Promise<Configuration> {
+  /** @param acceptsAnyRole whether an interrupted join may finish in a role that another change has given the member */
+  async join(member: string, options: JoinOptions, acceptsAnyRole = false): Promise<Configuration> {
     const { node, as = 'voter', ...its } = options;
     if (!JOIN_AS.includes(as)) throw optionInvalid('as', `one of ${JOIN_AS.join(', ')}`, as);
     if (node !== undefined) mustBeName('node', node);
@@ -89,7 +93,7 @@ export class Membership {
     this.inProgress.add(id);
     try {
       const running = await this.roster.running(id);
-      const isResumed = isAlone && (await launcher.isJoining(id, running !== undefined));
+      const isResumed = isAlone && (await launcher.joiningAs(id, running !== undefined)) !== undefined;
       if (running !== undefined && !isResumed)
         throw raftError(
           'TROUPE_RAFT_INVALID_CHANGE',
@@ -101,6 +105,7 @@ export class Membership {
       const added = await (isResumed
         ? this.resume(id, running ?? systemNode, as, its)
         : this.add(id, systemNode, as, its));
+      if (!acceptsAnyRole) mustLeadTo(as, added, id);
       const isPromoted = as === 'voter' && added.learners.includes(id);
       const joined = isPromoted ? await this.changeNode({ kind: 'add-voter', node: id }, its).catch(unfinished) : added;
       if (launcher.record.intentOf(id) !== undefined) await launcher.record.setIntent(id, 'member');
@@ -113,7 +118,7 @@ export class Membership {
 
   /** Starts a member with an empty store, and adds it as a learner or a witness. */
   private async add(id: NodeId, node: string, as: JoinRole, options: RequestOptions): Promise<Configuration> {
-    await this.roster.startJoining(id, node, await committedBefore(this.members, id, options));
+    await this.roster.startJoining(id, node, as, await committedBefore(this.members, id, options));
     try {
       return await this.admit(id, as, options);
     } catch (error) {
@@ -138,24 +143,24 @@ export class Membership {
     else if (this.members.find(id) !== where) this.roster.adopt(id, where);
     const { configuration } = await confirmedStatus(this.members, id, options).catch(unfinished);
     if (!membersOf(configuration).includes(id)) return await this.admit(id, as, options).catch(unfinished);
-    const role = roleOf(configuration, id);
-    if (role === as || (role === 'learner' && as === 'voter')) return configuration;
-    const message = `Cannot join ${id} as a ${as}: an earlier join has added it as a ${role}. Use handle.changeMembership.`;
-    throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
+    return configuration;
   }
 
   private async admit(id: NodeId, as: JoinRole, options: RequestOptions): Promise<Configuration> {
+    const { record } = this.roster;
     this.joining.add(id);
     try {
+      // A future voter that loses its store while it catches up must not return as a learner.
+      if (as === 'voter' && record.intendedRoleOf(id) !== as) await record.setRole(id, as);
       return await this.changeNode({ kind: as === 'witness' ? 'add-witness' : 'add-learner', node: id }, options);
     } finally {
       this.joining.delete(id);
     }
   }
 
-  async remove(id: NodeId, options: RequestOptions): Promise<Configuration> {
-    const configuration = await this.changeNode({ kind: 'remove', node: id }, options).catch((error: unknown) =>
-      this.leftAlready(id, error, options),
+  async remove(id: NodeId, options: RequestOptions, onChecked?: OnChecked): Promise<Configuration> {
+    const configuration = await this.changeNode({ kind: 'remove', node: id }, options, onChecked).catch(
+      (error: unknown) => this.leftAlready(id, error, options),
     );
     await this.roster.stop(id);
     return configuration;
@@ -179,8 +184,8 @@ export class Membership {
   }
 
   /** Makes a simple change after any change in progress. */
-  private changeNode(change: NodeChange, options: RequestOptions): Promise<Configuration> {
-    return this.change({ kind: 'simple', change }, options, true);
+  private changeNode(change: NodeChange, options: RequestOptions, onChecked?: OnChecked): Promise<Configuration> {
+    return this.change({ kind: 'simple', change }, options, true, onChecked);
   }
 
   /** @param waits whether to wait for a change in progress instead of failing */
@@ -188,6 +193,7 @@ export class Membership {
     change: MembershipChange,
     { force = false, ...options }: ChangeOptions,
     waits: boolean,
+    onChecked?: OnChecked,
   ): Promise<Configuration> {
     const { timeout = TIMEOUT_DEFAULT } = options;
     const deadline = this.members.now() + timeout;
@@ -195,7 +201,9 @@ export class Membership {
     this.members.mustBeOpen();
     for (let busy: unknown; ; await this.members.pause()) {
       try {
-        const request: RaftRequest = force ? { kind: 'change-membership', change } : await this.checked(change, left);
+        const request: RaftRequest = force
+          ? { kind: 'change-membership', change }
+          : await this.checked(change, left, onChecked);
         const reply = await this.admin.leader(request, left());
         return (reply as Extract<RaftReply, { kind: 'membership-changed' }>).configuration;
       } catch (error) {
@@ -211,14 +219,28 @@ export class Membership {
    * Returns a request that is valid only for the voters that were checked. If n4 is down, removing either n2 or n3 is
    * safe, but two concurrent removals would leave only n1 and n4.
    */
-  private async checked(change: MembershipChange, left: () => RequestOptions): Promise<RaftRequest> {
+  private async checked(
+    change: MembershipChange,
+    left: () => RequestOptions,
+    onChecked?: OnChecked,
+  ): Promise<RaftRequest> {
     for (const vote of votesGivenBy(change)) await mustBeFitToVote(this.members, vote, left());
-    return { kind: 'change-membership', change, ifVoters: await mustLeaveQuorum(this.members, change, left()) };
+    const ifVoters = await mustLeaveQuorum(this.members, change, left());
+    await onChecked?.(ifVoters);
+    return { kind: 'change-membership', change, ifVoters };
   }
 }
 
 export function roleOf({ learners, witnesses }: Configuration, id: NodeId): JoinRole {
   return witnesses.includes(id) ? 'witness' : learners.includes(id) ? 'learner' : 'voter';
+}
+
+/** @throws TROUPE_RAFT_INVALID_CHANGE if a join cannot give the member this role */
+function mustLeadTo(as: JoinRole, configuration: Configuration, id: NodeId): void {
+  const role = roleOf(configuration, id);
+  if (role === as || (role === 'learner' && as === 'voter')) return;
+  const message = `Cannot join ${id} as a ${as}: an earlier join has added it as a ${role}. Use handle.changeMembership.`;
+  throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
 }
 
 /** Rethrows the error of a join that has already started or added its member, and so has had an effect. */

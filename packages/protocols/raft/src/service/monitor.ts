@@ -80,7 +80,8 @@ function viewOf(
 ): Omit<GroupView, 'isClustered'> {
   const answers = answered(statuses);
   const leader = leaderIn(statuses);
-  const latest = leader ?? answers.toSorted((a, b) => b.term - a.term || b.commitIndex - a.commitIndex)[0];
+  // A restarted member does not know what is committed, and a removed one keeps the configuration of its removal.
+  const latest = leader ?? answers.toSorted((a, b) => b.term - a.term || b.lastLogIndex - a.lastLogIndex)[0];
   const problemOf = (id: NodeId): string | undefined => {
     const status = statuses.get(id) ?? new Error('It has not been found.');
     return status instanceof Error ? status.message : (status.diskFailure ?? undefined);

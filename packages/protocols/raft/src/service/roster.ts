@@ -4,7 +4,7 @@ import { memberName, type OwnedRef } from '@troupe/actors';
 import { isTroupeError, type NodeId } from '@troupe/protocol';
 import type { GroupEvents } from '@troupe/replication';
 import { saveAtStop } from '@troupe/replication/internal';
-import { type Cancel, type ClientHost, type Lifetime, watchMembers } from '@troupe/service-kit';
+import { type Cancel, type ClientHost, type Lifetime, type MemberRole, watchMembers } from '@troupe/service-kit';
 import { RecordKeeper } from '@troupe/service-kit/internal';
 import type { LogPosition, RaftReply } from '../index.ts';
 import type { RaftEvent } from './client/listener.ts';
@@ -119,8 +119,8 @@ export class Roster {
   }
 
   /** Starts a new member with an empty store. */
-  async startJoining(id: NodeId, systemNode: string, joinedAfter: LogPosition): Promise<void> {
-    await (this.parts.launcher as Launcher).makeStore(id, joinedAfter);
+  async startJoining(id: NodeId, systemNode: string, role: MemberRole, joinedAfter: LogPosition): Promise<void> {
+    await (this.parts.launcher as Launcher).makeStore(id, role, joinedAfter);
     await this.startLater(id, systemNode, joinedAfter);
   }
 

@@ -10,18 +10,21 @@ import { mustHaveOwnDirectory } from '@troupe/service-kit/internal';
 const directoryOf = ({ path }: StoreLocation): string => join(dirname(path), '.replaced');
 const markerOf = ({ path }: StoreLocation): string => `${path}.replacing`;
 
-/** Moves the store of a former member out of the way, if it exists. It is never deleted. */
+/** Moves the store of a former member out of the way. It is never deleted. */
 export async function beginReplacement(host: ClientHost, location: StoreLocation): Promise<void> {
   const { disk, log } = host;
-  if (!(await disk.exists(location.path))) return;
   await mustHaveOwnDirectory(disk, location.path);
   const directory = directoryOf(location);
   const to = join(directory, `${location.self}-${Math.floor(host.wall())}`);
-  await writeDurably(disk, markerOf(location), '{"version":1}\n');
+  await markReplacement(disk, location);
   await disk.makeDirectory(directory);
   await disk.rename(location.path, to);
   for (const path of [directory, dirname(directory)]) await disk.syncDirectory(path);
   log.warn({ name: location.cluster, member: location.self, path: to }, 'moved the store of a former member away');
+}
+
+export function markReplacement(disk: Disk, location: StoreLocation): Promise<void> {
+  return writeDurably(disk, markerOf(location), '{"version":1}\n');
 }
 
 export function isBeingReplaced(disk: Disk, location: StoreLocation): Promise<boolean> {
