@@ -121,3 +121,11 @@ const ENDS: Partial<Record<StorageErrorCode, string>> = {
   TROUPE_STORAGE_REVOKED: 'it was reopened',
   TROUPE_STORAGE_FAILED: 'its disk failed',
 };
+
+export function locked(path: string, other: number, where?: string): TroupeError {
+  return storageError(
+    'TROUPE_STORAGE_LOCKED',
+    `The volume at ${path} is open in process ${other}${where === undefined ? '' : ` of ${where}`}. Stop that process, or use another path.`,
+    { path, process: other },
+  );
+}

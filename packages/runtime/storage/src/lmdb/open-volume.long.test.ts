@@ -2,6 +2,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
   copyFileSync,
+  cpSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -128,6 +129,22 @@ describe('an LMDB volume', () => {
     await volume.close();
   });
 
+  it.skipIf(process.platform !== 'linux')('stays locked after its own process has copied its directory', async () => {
+    const path = await written(20);
+    const volume = await openVolume({ path, owner: OWNER });
+    const copy = freshPath();
+    cpSync(path, copy, { recursive: true });
+    expect(await holding(path)).toMatchObject({ says: `TROUPE_STORAGE_LOCKED ${process.pid}\n` });
+    volume.open('log').write({ values: { term: bytes('2') } });
+    await volume.sync();
+    const ofCopy = await holding(copy);
+    await volume.close();
+    const next = await holding(path);
+    await Promise.all([ofCopy.end(), next.end()]);
+    expect([ofCopy.says, next.says]).toEqual(['log\n', 'log\n']);
+    expect(await contentOf(path)).toMatchObject({ term: '2' });
+  });
+
   // A process that believes it is the last to close the volume destroys the mutexes in the lock file.
   it.skipIf(process.platform !== 'linux')(
     'fails a sync and still closes if LMDB cannot begin a transaction',
@@ -136,7 +153,9 @@ describe('an LMDB volume', () => {
       const volume = await openVolume({ path, owner: OWNER });
       readFileSync(join(path, 'lock.mdb'));
       const opener = new URL('./open-volume.ts', import.meta.url);
-      const visit = `await (await (await import('${opener}')).openVolume(${JSON.stringify({ path, owner: OWNER })})).close()`;
+      // The visitor sees no sockets, as in another network namespace.
+      const hide = `const read = fs.readFileSync; fs.readFileSync = (...all) => all[0] === '/proc/net/unix' ? '' : read(...all); (await import('node:module')).syncBuiltinESMExports()`;
+      const visit = `${hide}; await (await (await import('${opener}')).openVolume(${JSON.stringify({ path, owner: OWNER })})).close()`;
       expect(spawnSync(process.execPath, ['--input-type=module', '--eval', visit]).status).toBe(0);
       const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
       onTestFinished(() => logged.mockRestore());

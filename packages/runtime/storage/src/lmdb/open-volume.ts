@@ -11,12 +11,12 @@
 import { existsSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { isTroupeError, type TroupeError } from '@troupe/protocol';
+import { isTroupeError } from '@troupe/protocol';
 import { storageError } from '../errors.ts';
 import { removeJournals } from '../journal/journal.ts';
 import type { Volume, VolumeOptions } from '../store.ts';
 import { syncAncestors } from '../sync-path.ts';
-import { foreignOwner } from '../volume-errors.ts';
+import { foreignOwner, locked } from '../volume-errors.ts';
 import { Commits } from './commits.ts';
 import { backUp, makeVolume } from './copy-volume.ts';
 import { diskError } from './disk-errors.ts';
@@ -126,12 +126,4 @@ export function assertNoOtherProcess(environment: Environment, path: string): vo
       `The files at ${path} were replaced while they were being opened, for example by troupe compact. Try again.`,
       { path },
     );
-}
-
-export function locked(path: string, other: number, where?: string): TroupeError {
-  return storageError(
-    'TROUPE_STORAGE_LOCKED',
-    `The volume at ${path} is open in process ${other}${where === undefined ? '' : ` of ${where}`}. Stop that process, or use another path.`,
-    { path, process: other },
-  );
 }
