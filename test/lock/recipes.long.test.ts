@@ -5,6 +5,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as lock from '@troupe/lock/service';
 import { startProxy } from '@troupe/nats/testing';
+import { Etcd3 } from 'etcd3';
 import { Redis } from 'ioredis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { until } from '../until.ts';
@@ -99,13 +100,26 @@ describe.skipIf(!isInstalled('redis'))('the Redis backend (needs redis)', () => 
     const expectWarning = (text: string, addresses?: string[]) =>
       until(async () => (await warnings(addresses)).join().includes(text), text);
     expect(await warnings()).toEqual([]);
-    await expectWarning('are the same Redis server', [address, `redis://${address}`]);
     const redis = inspect(servers.all[0] as Server);
     await redis.config('SET', 'maxmemory', '1gb', 'maxmemory-policy', 'volatile-lru', 'appendfsync', 'everysec');
     await expectWarning('maxmemory-policy volatile-lru');
     await expectWarning('appendfsync everysec');
     await redis.config('SET', 'appendonly', 'no');
     await expectWarning('appendonly no');
+  });
+
+  it('rejects one server under two addresses', async () => {
+    await using servers = await startServers('redis');
+    const addresses = servers.addresses.flatMap((address) => [address, `redis://${address}`]);
+    // A server that answers late makes the calls fail instead of `connect`.
+    const use = async (): Promise<void> => {
+      await using locks = await lock.connect({ backend: 'redis', servers: addresses, onWarning() {} });
+      await until(() => locks.isLocked('k'));
+    };
+    await expect(use()).rejects.toMatchObject({
+      code: 'TROUPE_LOCK_BACKEND_MISMATCH',
+      message: expect.stringContaining('are the same Redis server'),
+    });
   });
 
   it('polls, and warns, if it may not subscribe', async () => {
@@ -222,16 +236,37 @@ describe.skipIf(!IS_FULL || !isInstalled('etcd'))('the etcd backend (needs etcd)
     expect(costs[1]).toBeLessThan(1.5 * (costs[0] as number));
   });
 
-  it('warns about members of different clusters', async () => {
+  it('keeps its locks inside the namespace of a client', async () => {
+    await using servers = await startServers('etcd');
+    const client = new Etcd3({ hosts: [...servers.addresses] });
+    onTestFinished(() => client.close());
+    const connectIn = (namespace: string) =>
+      lock.connect({ backend: 'etcd', client: client.namespace(namespace), requestTimeout: 60_000 });
+    await using staging = await connectIn('staging/');
+    await using prod = await connectIn('prod/');
+    await using other = await connectIn('prod/');
+    await staging.lock('k');
+    expect(await prod.isLocked('k')).toBe(false);
+    await prod.lock('k');
+    expect(await other.isLocked('k')).toBe(true);
+    expect(new Set((await client.getAll().keys()).map((key) => key.split('/')[0]))).toEqual(
+      new Set(['prod', 'staging']),
+    );
+  });
+
+  it('rejects members of different clusters', async () => {
     await using one = await startServers('etcd');
     await using two = await startServers('etcd');
-    const onWarning = vi.fn();
     const servers = [...one.addresses, ...two.addresses];
-    await until(async () => {
-      await (await lock.connect({ backend: 'etcd', servers, requestTimeout: 60_000, onWarning })).close();
-      return onWarning.mock.calls.length > 0;
+    // A member that answers late makes the calls fail instead of `connect`.
+    const use = async (): Promise<void> => {
+      await using locks = await lock.connect({ backend: 'etcd', servers, requestTimeout: 60_000, onWarning() {} });
+      await until(() => locks.isLocked('k'));
+    };
+    await expect(use()).rejects.toMatchObject({
+      code: 'TROUPE_LOCK_BACKEND_MISMATCH',
+      message: expect.stringContaining('different etcd clusters'),
     });
-    expect(onWarning).toHaveBeenCalledWith(expect.stringContaining('different etcd clusters'));
   });
 });
 

@@ -141,7 +141,7 @@ export async function connect(options: ConnectOptions): Promise<Locks<ServerStat
   const locks = new Locks(lifetime, { backend, scheduler, wallClock, warn, status }, settings, handleId);
   try {
     await locks.isLocked(PROBE_KEY);
-    await inspect(scheduler, backend);
+    await inspect(scheduler, backend, warn);
     return locks;
   } catch (error) {
     await locks.close();
@@ -165,10 +165,14 @@ function probe(scheduler: RealTime, server: LockBackend, timeout: number): Promi
 }
 
 /** Rejects only with a permanent error. */
-async function inspect(scheduler: RealTime, backend: ExternalBackend): Promise<void> {
+async function inspect(scheduler: RealTime, backend: ExternalBackend, warn: ExternalSettings['warn']): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<unknown>();
-  const cancel = afterRunning(scheduler, INSPECTION_MILLISECONDS, () => resolve(undefined));
-  backend.inspect().then(resolve, (error: unknown) => (isPermanent(error) ? reject(error) : resolve(undefined)));
+  let fail: (error: TroupeError) => void = reject;
+  const cancel = afterRunning(scheduler, INSPECTION_MILLISECONDS, () => {
+    fail = ({ message }) => warn(message);
+    resolve(undefined);
+  });
+  backend.inspect().then(resolve, (error: unknown) => (isPermanent(error) ? fail(error) : resolve(undefined)));
   await promise.finally(cancel);
 }
 

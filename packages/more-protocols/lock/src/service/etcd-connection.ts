@@ -1,5 +1,7 @@
 /** The connection to an etcd cluster. It stays with one member until a call fails, and logs in again when it must. */
 
+import { isUtf8 } from 'node:buffer';
+import { optionInvalid } from '@troupe/actors';
 import type { Etcd3, IOptions } from 'etcd3';
 import { isPermanent } from '../index.ts';
 import { accessDenied, clientMissing, type ExternalSettings, mismatch, soleClient } from './external.ts';
@@ -11,6 +13,8 @@ interface Authenticator {
 }
 
 interface ClientInternals {
+  /** Empty unless the client is the result of `namespace`. */
+  readonly prefix?: Buffer;
   readonly pool: { readonly options: IOptions; authenticator: Authenticator };
 }
 
@@ -23,6 +27,13 @@ const MISMATCHES: readonly (readonly [RegExp, string])[] = [
   [/database space exceeded/, 'Compact and defragment it, then disarm the alarm.'],
   [/UNIMPLEMENTED/, "Check that 'servers' lists the client addresses of etcd 3."],
 ];
+
+/** Returns the settings with the prefix inside the namespace of the user's client. @throws TROUPE_OPTION_INVALID */
+export function inNamespace(settings: ExternalSettings): ExternalSettings {
+  const namespace = soleClient<ClientInternals>(settings, 'etcd3', 'pool')?.prefix ?? Buffer.alloc(0);
+  if (!isUtf8(namespace)) throw optionInvalid("the namespace of 'client'", 'UTF-8 text', namespace);
+  return { ...settings, prefix: `${namespace}${settings.prefix}` };
+}
 
 /** @throws (rejects) TROUPE_LOCK_CLIENT_MISSING, TROUPE_OPTION_INVALID */
 export async function connectEtcd(settings: ExternalSettings): Promise<EtcdConnection> {
@@ -50,6 +61,8 @@ export class EtcdConnection {
   readonly hosts: readonly string[];
   /** A client for each host. */
   readonly members: readonly Etcd3[];
+  /** Set once the hosts are known to belong to several clusters. Every call then fails with it. */
+  conflict: Error | undefined;
   /** For each host, a client that sends no token. */
   readonly #anonymous: readonly Etcd3[];
   readonly #auth: IOptions['auth'];
@@ -76,6 +89,7 @@ export class EtcdConnection {
 
   /** Runs requests on the current member. If they fail, the next call uses another member or a new token. */
   async call<T>(requests: (client: Etcd3) => Promise<T>): Promise<T> {
+    if (this.conflict !== undefined) throw this.conflict;
     const member = this.#current;
     const token = this.#token;
     try {

@@ -30,6 +30,8 @@ export class RedisConnection {
   readonly prefix: string;
   /** Set if the connection could not select its database. ioredis would then use database 0. */
   selectError: Error | undefined;
+  /** Set once another connection is known to lead to the same server. Every command then fails with it. */
+  conflict: Error | undefined;
   readonly #settings: ExternalSettings;
   #subscriber: Redis | undefined;
   /** Explains a failed command better than the "stream is not writable" error that the command gets. */

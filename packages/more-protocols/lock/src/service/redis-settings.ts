@@ -3,11 +3,15 @@
 import { once } from 'node:events';
 import type { Redis } from 'ioredis';
 import { isPermanent } from '../index.ts';
-import type { ExternalSettings } from './external.ts';
+import { type ExternalSettings, mismatch } from './external.ts';
 import { isCluster } from './redis-clients.ts';
 import type { RedisConnection } from './redis-connection.ts';
 
-/** Warns about each unsafe setting of each server, and records the position of the token counters. */
+/**
+ * Warns about each unsafe setting of each server, and records the position of the token counters.
+ *
+ * @throws (rejects) TROUPE_LOCK_BACKEND_MISMATCH if two connections lead to the same server
+ */
 export async function inspectRedis(
   connections: readonly RedisConnection[],
   { tokens, warn }: ExternalSettings,
@@ -27,14 +31,17 @@ export async function inspectRedis(
       for (const problem of problemsOf(settings)) warn(`Redis at ${name} ${problem}`);
       const runId = settings.get('run_id') ?? name;
       const twin = namesByRunId.get(runId);
-      if (twin !== undefined)
-        warn(`${twin} and ${name} are the same Redis server, which counts twice in the quorum. List it once.`);
+      if (twin !== undefined) {
+        const cause = new Error(`${twin} and ${name} are the same Redis server`);
+        connection.conflict = mismatch('The Redis quorum', cause, 'That server would count twice. List it once.');
+      }
       namesByRunId.set(runId, name);
     } catch (error) {
       // The other servers of a quorum have answered, so no call would report this error.
       const failure = connection.onFailure(error as Error);
       if (isPermanent(failure) && connections.length > 1) warn(failure.message);
     }
+    if (connection.conflict !== undefined) throw connection.conflict;
   };
   await Promise.all(connections.map(inspect));
 }
