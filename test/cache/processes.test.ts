@@ -91,7 +91,7 @@ describe('a cache across processes', { timeout: 60_000 }, () => {
       ['a', 'b'],
       async (system, name) => {
         expect(await kindOf(member({ near: { ttl: Infinity } })(system))).toBe('invalid');
-        await (await start(system, { nodes: ['main'] })).set(name, true);
+        await (await start(system, { nodes: ['main'], local: true })).set(name, true);
         return system;
       },
       async (world) => {

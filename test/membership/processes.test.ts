@@ -70,7 +70,7 @@ describe('membership across processes', { timeout: 60_000 }, () => {
   it("serves a process without a member, and leaves members on a process's own threads private", () => {
     const open = async (system: System, name: string): Promise<System> => {
       if (name === 'a') await start(system, { processes: ['a'], role: 'web' });
-      if (name === 'private') await start(system, { nodes: { own: { node: 'main', role: 'web' } } });
+      if (name === 'private') await start(system, { nodes: { own: { node: 'main', role: 'web' } }, local: true });
       return system;
     };
     return simulateCluster(['a', 'client', 'private'], open, async (world) => {
