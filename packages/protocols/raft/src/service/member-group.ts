@@ -1,14 +1,7 @@
 /** Implements the member changes that all services on Raft share, with joins and removals. */
 import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
-import {
-  type AddMemberOptions,
-  createError,
-  type Lifetime,
-  type MemberGroup,
-  type MemberRole,
-  type RequestOptions,
-} from '@troupe/service-kit';
+import type { AddMemberOptions, Lifetime, MemberGroup, MemberRole, RequestOptions } from '@troupe/service-kit';
 import type { RecordKeeper } from '@troupe/service-kit/internal';
 import { type Configuration, membersOf } from '../index.ts';
 import { confirmedStatus } from './client/membership-checks.ts';
@@ -74,7 +67,7 @@ export class RaftMemberGroup implements MemberGroup {
     }
     if (clusterSupports(this.#lifetime.host.owner, '0.9')) return planned;
     const message = `Cannot replace the ${planned} ${id} in '${this.name}': a process of the cluster runs Troupe 0.8, which would make it a voter. Upgrade every process to 0.9 first.`;
-    throw createError('TROUPE_SERVICE_FEATURE_UNAVAILABLE', message, { name: this.name, release: '0.9' });
+    throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
   }
 
   remove(member: string, options: RequestOptions, returns = false): Promise<boolean> {
