@@ -1,4 +1,6 @@
 /** A state that is large enough to be kept as shared pages, and to be stored in several chunks. */
+
+import { deriveKeys } from '@troupe/pbft/internal';
 import { clientHost, writeBackup } from '@troupe/service-kit';
 import { createSystem, type SystemSnapshot } from 'troupe';
 import * as paxos from 'troupe/paxos';
@@ -85,7 +87,8 @@ describe.each(sweep(PROTOCOLS))('$id with a large state', ({ start, position, op
         world.kill(name);
         await world.disk(name).writeFile('/copy', file);
       }
-      await startAll(world, { storage: { directory: '/restored', restore: '/copy' } });
+      const newKeys = 'keys' in options && { keys: deriveKeys({ nodes: processes }, 'restored') };
+      await startAll(world, { ...newKeys, storage: { directory: '/restored', restore: '/copy' } });
       expect(await use(world, 'c', wrongKeys)).toEqual([]);
     });
   });

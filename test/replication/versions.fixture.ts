@@ -144,7 +144,10 @@ export function mainOf(setup: Setup, program: Program, { isLocal, options, attac
     const party = engine === 'parties' && { roster, key: keys.privateKeys[members.indexOf(name)] };
     const placement = party || (isLocal ? { nodes: replicas(members, 'main') } : { processes: members });
     const own = { ...placement, storage: { directory: '/data', create: true } };
-    const all = { ...(!attaches && own), ...(engine === 'pbft' && { keys }), ...options };
+    // A restored PBFT group needs new keys.
+    const { directory, restore } = (options as { storage?: Record<string, string> } | undefined)?.storage ?? {};
+    const groupKeys = restore === undefined ? keys : deriveKeys({ nodes: [...'abcd'] }, `${directory}`);
+    const all = { ...(!attaches && own), ...(engine === 'pbft' && { keys: groupKeys }), ...options };
     let failure: unknown;
     const handle = await service[attaches ? 'attach' : 'start'](system, all).catch((error: unknown) => {
       failure = error;

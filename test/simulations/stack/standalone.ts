@@ -95,6 +95,8 @@ async function backUpDuringTraffic(world: World, clients: Clients, workload: Wor
 async function restore(world: World, workload: Workload, file: string): Promise<void> {
   world.observed.restored.set(workload, file);
   world.kill('a', { powerLoss: true });
+  // A restored PBFT group needs new keys, which the start generates.
+  if (workload.name === 'pbft') delete world.observed.settings.keys;
   await world.start('a');
 }
 

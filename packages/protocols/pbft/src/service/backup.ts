@@ -17,23 +17,21 @@ import { RECORD_VERSION } from '../core/durable.ts';
 import { type PbftOptions, type PbftRecord, pbftSettings } from '../index.ts';
 import { cryptographyOf } from './cryptography.ts';
 import { serviceError } from './errors.ts';
-import type { KeySet } from './keys.ts';
+import { type KeySet, keysAdvice } from './keys.ts';
 import { checkpointOf } from './replica-machine.ts';
 
 const POSITION = 'position';
 const FOUNDERS = 'founders';
 
-/** @param founders returns the founders' public signing keys, if the members have changed */
-export function pbftBackup(
-  definition: string,
-  source: CopySource,
-  founders: () => readonly string[] | undefined,
-): BackupSource {
+const signingKeysOf = ({ replicas, clients }: KeySet): string[] =>
+  [...replicas, ...clients].map(({ signing }) => signing);
+
+/** @param founders the key set with which the group was created */
+export function pbftBackup(definition: string, source: CopySource, founders: KeySet): BackupSource {
   async function* pagesOf(run: BackupRun): AsyncGenerator<BackupPage, void> {
     const position = yield* statePages(run, source, STATE);
     yield [POSITION, plainToBytes(position)];
-    const keys = founders();
-    if (keys !== undefined) yield [FOUNDERS, plainToBytes(keys)];
+    yield [FOUNDERS, plainToBytes(signingKeysOf(founders))];
   }
   return (run) => encodeBackup(run, { service: 'pbft', definition }, pagesOf(run));
 }
@@ -49,14 +47,17 @@ export async function positionIn(backup: OpenBackup): Promise<Pick<RestorePoint,
   return { index, time };
 }
 
-/** The founders have signed a handover. A new group with their keys and their group's name would follow it. */
-export async function mustNotReuseKeys(backup: OpenBackup, group: string, { replicas }: KeySet): Promise<void> {
+/**
+ * A signature names only the group. With the same name and keys, a new group would accept the old group's requests, votes
+ * and member changes. Release 0.8 recorded only the keys of replicas, and only after a member change.
+ */
+export async function mustNotReuseKeys(backup: OpenBackup, group: string, keys: KeySet): Promise<void> {
   if (backup.header.name !== group || !backup.has(FOUNDERS)) return;
   const founders = plainFromBytes(await backup.read(FOUNDERS)) as string[];
-  if (!replicas.some(({ signing }) => founders.includes(signing))) return;
+  if (!signingKeysOf(keys).some((key) => founders.includes(key))) return;
   throw serviceError(
     'TROUPE_PBFT_KEYS_MISSING',
-    `Cannot restore '${group}' with the keys of its founders, because its members have changed. A restore creates a new group, so run \`npx troupe pbft keygen\` for ${replicas.map(({ name }) => name).join(', ')}.`,
+    `Cannot restore '${group}' with keys of the group that took the backup, because the signatures of that group would be valid in the new one. ${keysAdvice(keys.replicas.map(({ name }) => name))}`,
   );
 }
 

@@ -5,14 +5,14 @@ import { createError, type ErrorFactory } from '@troupe/service-kit';
 /** The error codes of the PBFT service, with their causes and remedies. */
 export const PBFT_SERVICE_ERRORS = {
   TROUPE_PBFT_KEYS_MISSING:
-    'A key file cannot be read, or a replica or client has no key in the key set. Create a key set for these names with `troupe pbft keygen`.',
+    'A key file cannot be read, or a replica or client has no key in the key set. A restore also needs new keys. Create a key set for these names with generateKeys and writeKeys, or with `troupe pbft keygen`.',
   TROUPE_PBFT_KEYS_INVALID: 'A key set is malformed or has an unknown format version. Restore the original key files.',
   TROUPE_PBFT_KEYS_FOREIGN:
     'A private key, a store or a running group belongs to another key set, or a client has been revoked. Use the keys and the authentication mode that the group was started with.',
   TROUPE_PBFT_KEYS_NOT_WRITTEN:
     'The key files could not be written. Existing files are never replaced. Choose a new or empty directory that is writable.',
   TROUPE_PBFT_ROSTER_INVALID:
-    'A roster is malformed, has fewer than four replicas, or repeats a name, an address or a key. Build it with `troupe pbft roster`.',
+    'A roster is malformed, has fewer than four replicas, or repeats a name, an address or a key. Build it with createRoster, or with `troupe pbft roster`.',
   TROUPE_PBFT_CANNOT_LISTEN:
     "A party's replica cannot listen on its address. Stop the program that has the port, or pass the option `listen`.",
   TROUPE_PBFT_NOT_PLAIN_DATA:

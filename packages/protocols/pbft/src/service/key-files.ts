@@ -81,7 +81,7 @@ const causeOf = (error: Error): NodeJS.ErrnoException => (error.cause ?? error) 
 /** @param action the action of `troupe pbft` that creates the file */
 export async function readKeyFile<T>(path: string, action = 'keygen'): Promise<T> {
   const missing = (why: string, cause?: Error): Error => {
-    const message = `Cannot read the key file ${path}: ${why}. Create keys with: npx troupe pbft ${action}`;
+    const message = `Cannot read the key file ${path}: ${why}. Create it ${action === 'keygen' ? 'with generateKeys and writeKeys, or ' : ''}with: npx troupe pbft ${action}`;
     return serviceError('TROUPE_PBFT_KEYS_MISSING', message, { path }, cause);
   };
   const bytes = await currentDisk()

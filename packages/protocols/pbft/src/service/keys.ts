@@ -168,3 +168,8 @@ function invalid(why: string): Error {
   const message = `The key set is malformed: ${why}. Use the result of generateKeys or readKeys.`;
   return serviceError('TROUPE_PBFT_KEYS_INVALID', message);
 }
+
+/** Returns the sentence of an error message that explains how to create a key set. A separate install has no CLI. */
+export function keysAdvice(nodes: readonly string[]): string {
+  return `Create a new key set once, with \`await writeKeys(directory, generateKeys({ nodes: ${JSON.stringify(nodes)} }))\` or, if the package troupe is installed, with \`npx troupe pbft keygen\`. Then pass \`keys: await readKeys(directory)\`.`;
+}
