@@ -3,7 +3,7 @@
  * into parts, which can be written incrementally and interleaved with other records.
  */
 
-import { Encoder, type ReferenceHook, type ValueInspector } from '@troupe/codec';
+import { Encoder, type EncoderOptions, type ReferenceHook, type ValueInspector } from '@troupe/codec';
 import { isTroupeError } from '@troupe/protocol';
 import { EncodedInstances, isBuiltIn } from '@troupe/protocol/internal';
 import type { ActorRecord } from './actor-record.ts';
@@ -85,7 +85,7 @@ export class RecordWriter {
     this.onEncoded = onEncoded;
     this.inspector = inspector;
     this.references = references;
-    this.encoder = new Encoder({ inspector, references, root: 'actor' });
+    this.encoder = newEncoder({ inspector, references, root: 'actor' });
   }
 
   /**
@@ -180,7 +180,7 @@ export class RecordWriter {
   private newPartEncoder(): PartEncoder {
     const outlines = new OutlineWriter(this.references);
     const options = { inspector: this.inspector, references: outlines, root: 'actor', maxBytes: LEAF_BYTES_MAX };
-    return { encoder: new Encoder(options), outlines };
+    return { encoder: newEncoder(options), outlines };
   }
 
   flush(): void {
@@ -218,4 +218,10 @@ export function isPiece({ bytes, ends }: { readonly bytes: unknown; readonly end
     at = end;
   }
   return at === bytes.length;
+}
+
+function newEncoder(options: EncoderOptions): Encoder {
+  const encoder = new Encoder(options);
+  encoder.announceFrequentShapes();
+  return encoder;
 }
