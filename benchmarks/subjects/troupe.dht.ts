@@ -3,7 +3,8 @@ import { pickThresholds } from '@troupe/protocol/internal';
 import { createSystem } from 'troupe';
 import { type DhtStore, type StartOptions, start } from 'troupe/dht';
 import type { Bench } from '../harness/outcome.ts';
-import { clientsBench, KEYS, REBALANCED_KEYS, VALUE } from '../workloads/dht.ts';
+import { clientsBench, KEYS, REBALANCED_KEYS, RealValues, VALUE } from '../workloads/dht.ts';
+import type { RealValue } from '../workloads/real-values.ts';
 import { scratch } from '../workloads/storage.ts';
 import type { Prepare } from './subject.ts';
 
@@ -12,6 +13,8 @@ export const dht: Readonly<Record<string, Prepare>> = {
   'put-durable-64': durable,
   'get-64': () => steady('get-64', get, {}),
   'get-1': () => steady('get-1', get, {}, 1),
+  'put-real-64': () => real('put-real-64'),
+  'get-real-64': () => real('get-real-64'),
   'put-strong-64': () => steady('put-strong-64', put, { level: 'strong' }),
   'get-strong-64': () => steady('get-strong-64', get, { level: 'strong' }),
   'put-rebalancing-64': rebalancing,
@@ -22,8 +25,8 @@ export const dhtByMessage: Readonly<Record<string, Prepare>> = {
   'get-1': () => byMessage('get-1', 1),
 };
 
-type Store = DhtStore<string>;
-type Settings = Omit<StartOptions<string>, 'nodes'>;
+type Store = DhtStore<RealValue>;
+type Settings = Omit<StartOptions<RealValue>, 'nodes'>;
 
 const NODES = ['n1', 'n2', 'n3', 'n4', 'n5'];
 const SPARE = 'n6';
@@ -35,11 +38,12 @@ const SHARING_THRESHOLD = 'dht.shared-reads.readsBeforeSharing';
 const put = (store: Store, key: string): Promise<boolean> => store.put(key, VALUE).then(() => true);
 const get = (store: Store, key: string): Promise<boolean> => store.get(key).then((value) => value === VALUE);
 
-async function loaded(settings: Settings, keys: number, spareNodes: readonly string[] = []) {
+async function loaded(settings: Settings, keys: number, spareNodes: readonly string[] = [], values?: RealValues) {
   const system = await createSystem({ nodes: [...NODES, ...spareNodes], logLevel: 'error' });
-  const store = await start<string>(system, { nodes: NODES, ...settings });
+  const store = await start<RealValue>(system, { nodes: NODES, ...settings });
   for (let first = 0; first < keys; first += LOADED_AT_ONCE) {
-    await Promise.all(Array.from({ length: LOADED_AT_ONCE }, (_, n) => store.put(`key-${first + n}`, VALUE)));
+    const batch = Array.from({ length: LOADED_AT_ONCE }, (_, n) => `key-${first + n}`);
+    await Promise.all(batch.map((key) => store.put(key, values?.of(key) ?? VALUE)));
   }
   // Members keep read tables only once a client reads, and the puts must pay for them.
   await store.getMany(KEYS.slice(0, LOADED_AT_ONCE));
@@ -49,6 +53,14 @@ async function loaded(settings: Settings, keys: number, spareNodes: readonly str
 async function steady(name: string, operation: typeof put, settings: Settings, clients?: number): Promise<Bench> {
   const { store, close } = await loaded(settings, KEYS.length);
   return { ...clientsBench(name, (key) => operation(store, key), clients), close };
+}
+
+async function real(name: 'put-real-64' | 'get-real-64'): Promise<Bench> {
+  const values = new RealValues();
+  const { store, close } = await loaded({}, KEYS.length, [], values);
+  const putReal = (key: string) => store.put(key, values.of(key)).then(() => true);
+  const getReal = (key: string) => store.get(key).then((value) => values.matches(key, value));
+  return { ...clientsBench(name, name === 'put-real-64' ? putReal : getReal), close };
 }
 
 async function durable(): Promise<Bench> {

@@ -1,5 +1,6 @@
 import { type Bench, timed } from '../harness/outcome.ts';
 import { settle } from './raft.ts';
+import { fingerprint, REAL_VALUES, type RealValue } from './real-values.ts';
 import { latencyFigures } from './round-trips.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
@@ -22,6 +23,8 @@ const SETUP = `${VALUE_BYTES}-byte values, ${CLIENTS} clients, five members`;
 const SEQUENTIAL_SHARE = 1 / 25;
 /** Members clean their logs from about 100,000 puts on. The warm-up takes twice as many, so every sample includes cleaning. */
 const DURABLE_SHARE = 1 / 3;
+/** A real value costs several times as much as a short string. */
+const REAL_SHARE = 1 / 5;
 
 function workload(name: string, unit: string, about: string, share = 1): Workload {
   const results = [rate(name, unit), cost(`${name}-p50`, 'µs'), cost(`${name}-p99`, 'µs')];
@@ -39,6 +42,8 @@ export const DHT: readonly Workload[] = [
   ),
   workload('get-64', 'gets/s', `Gets answered by two of three replicas: ${SETUP} in memory.`),
   workload('get-1', 'gets/s', 'The gets of get-64 from one client, one at a time.', SEQUENTIAL_SHARE),
+  workload('put-real-64', 'puts/s', 'The puts of put-64, with parsed package.json files as values.', REAL_SHARE),
+  workload('get-real-64', 'gets/s', 'The gets of get-64, with parsed package.json files as values.', REAL_SHARE),
   workload('put-strong-64', 'puts/s', 'The puts of put-64 at the strong level, which go through Raft.'),
   workload('get-strong-64', 'gets/s', 'The gets of get-64 at the strong level, which are linearizable.'),
   workload(
@@ -47,6 +52,24 @@ export const DHT: readonly Workload[] = [
     `The puts of put-64 while a sixth member repeatedly joins and leaves a store of ${REBALANCED_KEYS.toLocaleString('en')} keys.`,
   ),
 ];
+
+/** The values of the workloads with real data. A key always has the same value. */
+export class RealValues {
+  readonly #byKey: ReadonlyMap<string, RealValue>;
+
+  constructor() {
+    const values = REAL_VALUES['real-json']?.() ?? [];
+    this.#byKey = new Map(KEYS.map((key, at) => [key, values[at % values.length] as RealValue]));
+  }
+
+  of(key: string): RealValue {
+    return this.#byKey.get(key) as RealValue;
+  }
+
+  matches(key: string, value: RealValue | undefined): boolean {
+    return value !== undefined && fingerprint(value) === fingerprint(this.of(key));
+  }
+}
 
 /**
  * Runs an operation from all clients concurrently and records each latency.
@@ -58,7 +81,7 @@ export function clientsBench(
   operation: (key: string, client: number) => Promise<boolean>,
   clients: number = CLIENTS,
 ): Bench {
-  const share = clients === 1 ? SEQUENTIAL_SHARE : 1;
+  const share = clients === 1 ? SEQUENTIAL_SHARE : name.includes('-real-') ? REAL_SHARE : 1;
   const bench: Bench = {
     settle: (milliseconds) => settle(bench, WARM_OPERATIONS * share, SETTLING_OPERATIONS * share, milliseconds),
     async run(count) {
