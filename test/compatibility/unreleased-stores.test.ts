@@ -5,11 +5,16 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { quietSystem } from './fixtures/services.ts';
-import { UNRELEASED_STORES } from './fixtures/stores/catalogue.ts';
+import { ALL_STORES, STORES_SINCE, UNRELEASED_STORES } from './fixtures/stores/catalogue.ts';
 
 const SAMPLES = Object.entries(UNRELEASED_STORES).flatMap(([name, store]) =>
   store.forms.map((form) => [name, form, store] as const),
 );
+
+it('gives each store its own name, because the recorder keeps a sample that exists', () => {
+  const names = [...Object.values(STORES_SINCE), UNRELEASED_STORES].flatMap(Object.keys);
+  expect(names).toEqual(Object.keys(ALL_STORES));
+});
 
 it.each(SAMPLES)('records and opens %s (%s)', { timeout: 120_000 }, async (name, form, store) => {
   using sample = mkdtempDisposableSync(join(tmpdir(), 'sample-'));
