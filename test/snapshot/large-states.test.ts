@@ -72,8 +72,9 @@ describe.each([
 
       await using between = await createSystem({ ...OPTIONS, restore: route(await original.snapshot()) });
       await using system = await createSystem({ ...OPTIONS, restore: route(await between.snapshot()) });
+      // A system that stops with stashed tells reports them as lost.
+      for (const each of [original, between, system]) await (await archiveIn(each)).ask.open();
       const restored = await archiveIn(system);
-      await restored.ask.open();
       const { refs, ...rest } = await restored.ask.describe();
       const seen = ['opened', ['first', true], ['second', true]];
       expect(rest).toEqual({ terms, seen, contents: plain(terms) });
