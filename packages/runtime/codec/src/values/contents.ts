@@ -35,6 +35,7 @@ const VISITED_LENGTH_MAX = 2 ** 24;
 const NONE: readonly Entry[] = [];
 const INSPECTOR = { isProxy: isPlaceholder } as const;
 
+/** Returns the `Contents` of objects. */
 export class ContentsReader {
   private readonly rules: ValueRules;
 
