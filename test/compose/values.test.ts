@@ -32,7 +32,7 @@ it('arrive in writes, results, refusals, upon and until, and outlast a crash and
     await world.call('a', async ({ ask }) => {
       for (const value of VALUES) {
         expect(await ask.add(value)).toStrictEqual([value, value, value]);
-        expect(await ask.relay(value)).toStrictEqual({ value, result: [value], found: [value] });
+        expect(await ask.relay(value)).toStrictEqual([value, [value], [value]]);
         expect(await ask.refuse(value).catch(({ data }) => data)).toStrictEqual({ value });
       }
     });
