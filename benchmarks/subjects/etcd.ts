@@ -11,6 +11,7 @@ import {
   KEYS,
   VALUE_BYTES,
 } from '../workloads/raft.ts';
+import { type RealStore, realStoreBenches } from '../workloads/real-store.ts';
 import { askBench } from '../workloads/round-trips.ts';
 import { lock } from './etcd.lock.ts';
 import type { Subject } from './subject.ts';
@@ -29,6 +30,7 @@ export const subjects: readonly Subject[] = [
         'put-durable-64': () => puts(64),
         'put-durable-256': () => puts(256),
         'read-index-64': () => gets(64),
+        ...realStoreBenches(realStore),
         'fail-over': () => failOvers('fail-over', killed),
         'fail-over-hung': () => failOvers('fail-over-hung', stopped),
       },
@@ -72,6 +74,23 @@ async function gets(outstanding: number): Promise<Bench> {
   };
   const read = askBench({ ask }, outstanding);
   return { ...read, close: () => closeAll(cluster, [rpc]) };
+}
+
+/** The client converts values to and from JSON, as a program would. */
+async function realStore(): Promise<RealStore> {
+  const cluster = await startCluster();
+  const rpc = await connectRpc((await cluster.leader()).port);
+  const keyField = (key: string): Buffer => field(KEY_TAG, Buffer.from(key));
+  return {
+    put: (key, value) =>
+      rpc.call('Put', Buffer.concat([keyField(key), field(VALUE_TAG, Buffer.from(JSON.stringify(value)))])),
+    async get(key) {
+      const reply = await rpc.call('Range', keyField(key));
+      // The value is the only text after the key.
+      return JSON.parse(reply.toString('utf8', reply.indexOf('{"', reply.indexOf(key)), reply.lastIndexOf('}') + 1));
+    },
+    close: () => closeAll(cluster, [rpc]),
+  };
 }
 
 /** A way to make the leader unavailable and bring it back. */
@@ -159,6 +178,8 @@ function key(n: number): Buffer {
   return Buffer.from(`key-${n}`);
 }
 
+/** The length is a varint of up to two bytes. */
 function field(tag: number, bytes: Buffer): Buffer {
-  return Buffer.concat([Buffer.from([tag, bytes.length]), bytes]);
+  const { length } = bytes;
+  return Buffer.concat([Buffer.from(length < 0x80 ? [tag, length] : [tag, length | 0x80, length >> 7]), bytes]);
 }

@@ -4,11 +4,13 @@ import { start } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
 import { PAXOS_OUTSTANDING } from '../workloads/paxos.ts';
 import { commandBench, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
+import { realStoreBenches } from '../workloads/real-store.ts';
 import { tallyBench } from '../workloads/tally-machine.ts';
 import { installedRuntime } from './installed-runtime.ts';
 import type { Subject } from './subject.ts';
 import { largeTable } from './troupe.large-table.ts';
 import { BenchTally } from './troupe.raft.store.ts';
+import { realStore } from './troupe.raft.ts';
 
 const loads = PBFT_LOADS.filter(({ authentication, replicas }) => authentication === 'mac' && replicas === 4);
 
@@ -21,6 +23,7 @@ export const subjects: readonly Subject[] = [
     suites: {
       pbft: {
         ...Object.fromEntries(loads.map((load) => [load.name, () => commands(load)])),
+        ...realStoreBenches(() => realStore(false)),
         'large-table': () => largeTable('raft'),
       },
       paxos: { 'commit-256': tally },

@@ -1,19 +1,21 @@
 /** Troupe's PBFT with one worker thread per replica. The handles are in the main thread. */
 
 import { createSystem, type OwnedRef } from 'troupe';
-import { attach, generateKeys, start } from 'troupe/pbft';
+import { attach, generateKeys, KeyValueStore, start } from 'troupe/pbft';
 import type { Bench } from '../harness/outcome.ts';
 import { commandBench, PARTIES_CLIENTS_LOAD, PBFT_LOADS, type PbftLoad } from '../workloads/pbft.ts';
+import { type RealStore, realStoreBenches, realStoreOf } from '../workloads/real-store.ts';
 import type { Prepare } from './subject.ts';
 import { largeTable } from './troupe.large-table.ts';
 import { memberChange } from './troupe.member-change.ts';
-import { QuickTally, Tally } from './troupe.pbft.machines.ts';
+import { QuickTally, Store, Tally } from './troupe.pbft.machines.ts';
 import { parties } from './troupe.pbft.parties.ts';
 
 export const pbft: Readonly<Record<string, Prepare>> = {
   ...Object.fromEntries(PBFT_LOADS.map((load) => [load.name, () => commands(load)])),
   'parties-256': () => parties('tls'),
   'parties-64-clients': () => parties('tls', PARTIES_CLIENTS_LOAD),
+  ...realStoreBenches(realStore),
   'large-table': () => largeTable('pbft'),
   'member-change': () => memberChange('pbft'),
   'view-change': viewChange,
@@ -27,6 +29,12 @@ async function commands(load: PbftLoad): Promise<Bench> {
   while (handles.length < load.handles) handles.push(await attach(system, options));
   const proposers = handles.map((handle) => (command: string) => handle.propose(command));
   return commandBench(load, proposers, () => system[Symbol.asyncDispose]());
+}
+
+async function realStore(): Promise<RealStore> {
+  const system = await createSystem({ nodes: 4, logLevel: 'error' });
+  const handle = await start(system, { machine: Store, nodes: system.nodes.slice(1), storage: 'memory' });
+  return realStoreOf(new KeyValueStore(handle), () => system[Symbol.asyncDispose]());
 }
 
 async function viewChange(): Promise<Bench> {

@@ -1,6 +1,6 @@
 /** Troupe's Raft on three worker threads, with default options. The clients run on the calling thread. */
 import { createSystem, type NodeOptions, type System } from 'troupe';
-import { bootstrap, type KeyValueHandle, start } from 'troupe/raft';
+import { bootstrap, type KeyValueHandle, KeyValueStore, start } from 'troupe/raft';
 import type { Bench } from '../harness/outcome.ts';
 import {
   compilePuts,
@@ -10,6 +10,7 @@ import {
   settle,
   VALUE_BYTES,
 } from '../workloads/raft.ts';
+import { type RealStore, realStoreBenches, realStoreOf } from '../workloads/real-store.ts';
 import { askBench } from '../workloads/round-trips.ts';
 import { scratch } from '../workloads/storage.ts';
 import { tallyBench } from '../workloads/tally-machine.ts';
@@ -26,6 +27,7 @@ export const raft: Readonly<Record<string, Prepare>> = {
   'put-memory-1': () => putsInMemory(1),
   'put-memory-256': () => putsInMemory(256),
   'read-index-64': () => reads(64),
+  ...realStoreBenches(() => realStore(true)),
   'fail-over': failOver,
   'fail-over-hung': failOverHung,
   'idle-groups': idleGroups,
@@ -76,6 +78,11 @@ async function cluster(isOnDisk: boolean, node: Omit<NodeOptions, 'name'> = {}):
       remove();
     },
   };
+}
+
+export async function realStore(isOnDisk: boolean): Promise<RealStore> {
+  const { handle, close } = await cluster(isOnDisk);
+  return realStoreOf(new KeyValueStore(handle), close);
 }
 
 async function oneThreadCluster(): Promise<Cluster> {

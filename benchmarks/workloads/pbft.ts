@@ -2,6 +2,7 @@ import type { Bench } from '../harness/outcome.ts';
 import { timed } from '../harness/outcome.ts';
 import { LARGE_TABLE } from './large-table.ts';
 import { MEMBER_CHANGE } from './member-change.ts';
+import { realStoreWorkloads } from './real-store.ts';
 import { latencyFigures } from './round-trips.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
@@ -74,6 +75,7 @@ export const PBFT: readonly Workload[] = [
     warmsAfter: WARM_ROUNDS,
     isSlow: true,
   },
+  ...realStoreWorkloads('in memory'),
   LARGE_TABLE,
   MEMBER_CHANGE,
   {

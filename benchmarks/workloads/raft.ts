@@ -1,4 +1,5 @@
 import type { Bench } from '../harness/outcome.ts';
+import { realStoreWorkloads } from './real-store.ts';
 import { cost, rate, type Workload } from './workload.ts';
 
 /** The payload size of each command and put. */
@@ -69,6 +70,7 @@ export const RAFT: readonly Workload[] = [
     results: [rate('read-index-64', 'reads/s')],
     count: 500_000,
   },
+  ...realStoreWorkloads('on disk'),
   {
     name: 'fail-over',
     about: `The time from killing the leader to the next committed write, in election timeouts. The election timeout is ${ELECTION_TIMEOUT_MILLISECONDS} ms and the heartbeat interval ${HEARTBEAT_MILLISECONDS} ms. Each sample is one kill.`,

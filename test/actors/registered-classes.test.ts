@@ -63,5 +63,8 @@ it('a Raft group rejects a deep command or a huge query with a short message', a
   for (let level = 0; level < 100_000; level++) deep = { deep };
   const message = expect.stringMatching(/^.{50,400}$/);
   await expect(handle.propose(deep as never)).rejects.toMatchObject({ code: 'TROUPE_RAFT_COMMAND_MALFORMED', message });
-  await expect(handle.read(new Array(4e9) as never)).rejects.toMatchObject({ code: 'TROUPE_VALUE_REFUSED', message });
+  await expect(handle.read('x'.repeat(65 << 20) as never)).rejects.toMatchObject({
+    code: 'TROUPE_VALUE_REFUSED',
+    message,
+  });
 });

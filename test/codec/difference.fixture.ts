@@ -90,3 +90,15 @@ function properties(actual: object, expected: object, down: Down, path: string):
 function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
+
+/** Deletes the stack of each error in a value, as a member does when replicas must get the same bytes. */
+export function withoutStacks<Value>(value: Value): Value {
+  const found = new Set<unknown>([value]);
+  for (const part of found) {
+    if (!isObject(part) || ArrayBuffer.isView(part)) continue;
+    if (part instanceof Error) Reflect.deleteProperty(part, 'stack');
+    if (part instanceof Map || part instanceof Set) for (const item of [...part.entries()].flat(1)) found.add(item);
+    for (const key of Reflect.ownKeys(part)) found.add(Reflect.get(part, key));
+  }
+  return value;
+}

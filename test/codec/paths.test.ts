@@ -1,19 +1,20 @@
 /** Every path delivers what a message delivers, or rejects the value as the manual says. */
 import * as fc from 'fast-check';
-import { createSystem, move, type RefOf, type System, share } from 'troupe';
+import { createSystem, move, type RefOf, share } from 'troupe';
+import * as commit from 'troupe/commit';
 import * as dht from 'troupe/dht';
-import * as paxos from 'troupe/paxos';
-import * as pbft from 'troupe/pbft';
-import * as raft from 'troupe/raft';
+import type * as raft from 'troupe/raft';
 import { RandomChooser } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot } from 'troupe/snapshot';
+import * as transactions from 'troupe/transactions';
 import { afterAll, describe, expect, it } from 'vitest';
 import { keys } from '../compose/fixtures/accounts.ts';
 import { testDirectory } from '../directories.ts';
 import { repetitions } from '../repetitions.ts';
 import { sendable } from './arbitrary-value.fixture.ts';
-import { difference } from './difference.fixture.ts';
+import { difference, withoutStacks } from './difference.fixture.ts';
 import * as fixtures from './fixtures/paths.ts';
+import { MACHINES, STORES, WRAPPED_STORES } from './stores.fixture.ts';
 
 const { Box, Keeper, graph } = fixtures;
 const PATIENT = { timeout: 60_000 };
@@ -61,6 +62,7 @@ const OTHERS = [
   graph(40),
   Object.assign([], { [2 ** 32 - 2]: 'last' }),
   new Box(new Date(5)),
+  Array.from({ length: 50 }, (_, id) => ({ id, due: Temporal.PlainDate.from('2030-01-02'), url: new URL('x:y') })),
   ...(await fc.sample(sendable, { numRuns: repetitions(160) })).filter((value) => value !== undefined),
 ];
 const VALUES = [...PLAIN, ...OTHERS];
@@ -173,25 +175,19 @@ describe.each([TableOnRaft, TableOnPaxos, TableOnPbft, TableOnBroadcast] as (typ
   },
 );
 
-type Placement = {
-  readonly nodes: typeof NODES;
-  readonly storage: { readonly directory: string; readonly create: boolean };
-};
+const WITHOUT_STACKS = withoutStacks(await Promise.all(VALUES.map((value) => keeper.ask.echo(value))));
 
-const STORES: Record<string, (owner: System, options: Placement) => Promise<unknown>> = {
-  raft: async (owner, options) =>
-    new raft.KeyValueStore(await raft.start(owner, { ...options, machine: fixtures.StoreOnRaft })),
-  paxos: async (owner, options) =>
-    new paxos.KeyValueStore(await paxos.start(owner, { ...options, machine: fixtures.StoreOnPaxos })),
-  pbft: async (owner, options) =>
-    new pbft.KeyValueStore(await pbft.start(owner, { ...options, keys, machine: fixtures.StoreOnPbft })),
-};
+/** @param isCompared whether replicas encode what arrives, which drops the stacks of errors */
+async function expectEncoded(path: Path, isCompared: boolean): Promise<void> {
+  const expected = isCompared ? WITHOUT_STACKS : EXPECTED;
+  const arrived = await Promise.all(VALUES.map(path));
+  expect(arrived.flatMap((value, key) => difference(value, expected[key]) ?? [])).toEqual([]);
+}
 
 it.each(Object.keys(STORES))('the key-value store on %s', async (engine) => {
   const directory = testDirectory();
   const open = async (create: boolean) =>
     (await STORES[engine]?.(system, { nodes: NODES, storage: { directory, create } })) as raft.KeyValueStore;
-  const rejection = /COMMAND_(MALFORMED|INVALID|TOO_LARGE)|NOT_PLAIN_DATA|TOO_LARGE/;
   {
     using store = await open(true);
     await using _handle = store.handle;
@@ -202,31 +198,86 @@ it.each(Object.keys(STORES))('the key-value store on %s', async (engine) => {
       ] as const;
       const { succeeded, results } = await store.transaction({ success }, PATIENT);
       return succeeded && results[1]?.value;
-    }, rejection);
+    });
     await expectPath(async (value, key) => {
       await store.put(`${key}`, value, PATIENT);
       const other = await store.compareAndSet(`${key}`, { value: [value, 'other'] }, 0, PATIENT);
       const same = await store.compareAndSet(`${key}`, { value }, value, PATIENT);
       expect([other.revision, same.revision]).toEqual([null, expect.any(Number)]);
       return same.found?.value;
-    }, rejection);
+    });
   }
   using store = await open(false);
-  await using _handle = store.handle;
+  await using handle = store.handle;
   const last = await store.put('last', 0, PATIENT);
   const watched: raft.KeyValueChange[] = [];
   for await (const change of store.watch({ after: 0, ...PATIENT })) if (watched.push(change) === last) break;
   const { entries } = await store.range({}, PATIENT);
   for (const items of [watched, entries, await Array.fromAsync(store.entries({}, PATIENT))]) {
     const values = new Map(items.map((item) => [item.key, 'value' in item && item.value]));
-    expect(PLAIN.flatMap((_value, key) => difference(values.get(`${key}`), EXPECTED[key]) ?? [])).toEqual([]);
+    await expectAsMessages(async (_value, key) => values.get(`${key}`));
   }
-  expect(difference((await store.get('0', PATIENT))?.value, EXPECTED[0])).toBeUndefined();
+  await expectAsMessages(async (_value, key) => (await store.get(`${key}`, PATIENT))?.value);
+  await expectEncoded(async (_value, key) => {
+    const answer = await handle.read({ kind: 'get', key: `${key}` }, PATIENT);
+    return answer.kind === 'entry' && answer.entry?.value;
+  }, engine === 'pbft');
 });
 
-it("a machine's result with too many paths is rejected, and the group keeps serving", async () => {
-  await using handle = await raft.start(system, { machine: fixtures.Grower, nodes: { a: 'main' }, storage: 'memory' });
-  expect(await handle.propose(2, PATIENT)).toEqual(graph(2));
-  await expect(handle.propose(40, PATIENT)).rejects.toMatchObject({ code: 'TROUPE_RAFT_RESULT_MALFORMED' });
-  expect(await handle.read('count', PATIENT)).toBe(2);
+it.each(Object.keys(WRAPPED_STORES))('a machine that wraps the key-value store on %s', async (engine) => {
+  const directory = testDirectory();
+  const open = async (create: boolean) =>
+    (await WRAPPED_STORES[engine]?.(system, { nodes: NODES, storage: { directory, create } })) as raft.KeyValueStore;
+  {
+    using store = await open(true);
+    await using _handle = store.handle;
+    await expectEncoded(async (value, key) => {
+      await store.put(`${key}`, value, PATIENT);
+      const { revision, found } = await store.compareAndSet(`${key}`, { value }, value, PATIENT);
+      return revision !== null && found?.value;
+    }, true);
+  }
+  using store = await open(false);
+  await using _handle = store.handle;
+  await expectEncoded(async (_value, key) => (await store.get(`${key}`, PATIENT))?.value, true);
+});
+
+it.each(Object.keys(MACHINES))("a machine's commands, results, queries and answers on %s", async (engine) => {
+  const directory = testDirectory();
+  const start = MACHINES[engine] as NonNullable<(typeof MACHINES)[string]>;
+  const isCompared = engine === 'pbft';
+  {
+    await using handle = await start(system, { nodes: NODES, storage: { directory, create: true } });
+    await expectEncoded((value, key) => handle.propose([key, value], PATIENT), isCompared);
+    await expectEncoded((value) => handle.read([value], PATIENT), isCompared);
+    for (const value of [...UNSENDABLE, keeper, new SharedArrayBuffer(1), move(new ArrayBuffer(1)), new Proxy({}, {})])
+      await expect(handle.propose([-1, value])).rejects.toMatchObject({ kind: 'invalid' });
+  }
+  await using handle = await start(system, { nodes: NODES, storage: { directory, create: false } });
+  await expectEncoded((_value, key) => handle.read(key, PATIENT), isCompared);
+});
+
+it('the transactional store', async () => {
+  const options = { nodes: NODES, groups: 1, storage: { directory: testDirectory() } };
+  {
+    await using store = await transactions.start(system, options);
+    await expectPath((value, key) =>
+      store.transaction(async (transaction) => {
+        transaction.put(`${key}`, [value]);
+        return (await transaction.get<unknown[]>(`${key}`))?.[0];
+      }, PATIENT),
+    );
+  }
+  await using store = await transactions.start(system, options);
+  await expectAsMessages(async (_value, key) => (await store.get<unknown[]>(`${key}`, PATIENT))?.[0]);
+});
+
+it('the payload of an atomic commit', async () => {
+  const participants = { recorder: { definition: fixtures.Recorder, node: 'main' } };
+  await using coordinator = await commit.start(system, { nodes: { a: 'main' }, storage: 'memory', participants });
+  await expectPath(async (value) => {
+    const { id } = await coordinator.run({ recorder: value }, PATIENT);
+    await expect.poll(() => fixtures.committed.has(id), PATIENT).toBe(true);
+    return fixtures.committed.get(id);
+  });
 });

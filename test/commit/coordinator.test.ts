@@ -133,7 +133,7 @@ describe('a coordinator', () => {
     const coordinator = await commit.start(system, options);
     for (const [payloads, code] of [
       [{ a: { file }, c: { file } }, 'TROUPE_COMMIT_PARTICIPANT_UNKNOWN'],
-      [{ a: { file, at: new Date() } }, 'TROUPE_COMMIT_VALUE_INVALID'],
+      [{ a: { file, at: new WeakSet() } }, 'TROUPE_COMMIT_VALUE_INVALID'],
       [{ a: { file: 'x'.repeat(1 << 21) } }, 'TROUPE_COMMIT_VALUE_INVALID'],
       [{}, 'TROUPE_OPTION_INVALID'],
     ] as const)

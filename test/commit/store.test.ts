@@ -81,7 +81,7 @@ describe('a transactional store', () => {
       [1, 1],
       ['k'.repeat(2_000), 1],
       ['k', undefined],
-      ['k', new Date()],
+      ['k', new WeakSet()],
       ['k', 'v'.repeat(1 << 21)],
     ])
       await expect(store.put(key as string, value)).rejects.toMatchObject({ code: 'TROUPE_COMMIT_VALUE_INVALID' });

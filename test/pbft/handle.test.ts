@@ -41,7 +41,13 @@ describe('a PBFT handle', () => {
 
   it('fails only the bad calls of a batch', async () => {
     await using handle = await pbft.start(system, options);
-    const commands = [{ append: 1 }, 'throw', 'date', { append: new AbortController() }, { append: 'x'.repeat(5_000) }];
+    const commands = [
+      { append: 1 },
+      'throw',
+      'function',
+      { append: new AbortController() },
+      { append: 'x'.repeat(5_000) },
+    ];
     const outcomes = await Promise.allSettled(
       [...commands, { append: 2 }].map((each) => handle.propose(each as never)),
     );

@@ -1,4 +1,4 @@
-/** Generates blocks, damaged blocks, values that are not plain data, and the settings of definitions. */
+/** Generates blocks, damaged blocks, values that cannot be stored, and the settings of definitions. */
 import {
   type Block,
   BlockReader,
@@ -15,29 +15,22 @@ import type { Run } from '../model/run.ts';
 
 type Item = readonly [number: number, value: unknown];
 
-/** Returns a command with one invalid part, and the description of that part. */
-export function nonPlainValue(run: Run): [value: unknown, description: string] {
-  const cycle: unknown[] = [];
-  cycle.push(cycle);
+/** Returns a command with one part that cannot be stored. */
+export function unstorableValue(run: Run): unknown {
   const valid = [null, 'text', new Uint8Array(1), { list: [1] }, new URLSearchParams()];
-  let [value, what, path] = run.deal<[unknown, string, string]>('invalid part', [
-    [() => {}, 'a function', ''],
-    [Symbol(), 'a symbol', ''],
-    [new WeakSet(), 'an instance of class WeakSet', ''],
-    [cycle, 'a cycle', '[0]'],
-  ]);
+  let value = run.deal<unknown>('invalid part', [() => {}, Symbol(), new WeakSet(), new Proxy({}, {})]);
   run.several(3, () => {
-    [value, path] = run.deal<[unknown, string]>('container', [
-      [[valid, value], `[1]${path}`],
-      [new Set([valid, value]), `[1]${path}`],
-      [{ valid, value }, `.value${path}`],
-      [Object.assign(Object.create(null), { value }), `.value${path}`],
-      [new Map([['name', value]]), `[name]${path}`],
-      [new Map([[valid, value]]), `[…]${path}`],
-      [new Map([[value, 0]]), `.key${path}`],
+    value = run.deal<unknown>('container', [
+      [valid, value],
+      new Set([valid, value]),
+      { valid, value },
+      Object.assign(Object.create(null), { value }),
+      new Map([['name', value]]),
+      new Map([[valid, value]]),
+      new Map([[value, 0]]),
     ]);
   });
-  return [value, `${what} at command${path}`];
+  return value;
 }
 
 /** A block returns what was added, within its limit. A damaged one returns a prefix, and is reported. */

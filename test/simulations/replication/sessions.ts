@@ -9,7 +9,7 @@ import { plainSize } from '@troupe/state-machine';
 import { attempt } from '../episodes.ts';
 import { newValue } from '../model/groups/subject.ts';
 import type { Run } from '../model/run.ts';
-import { nonPlainValue } from './encodings.ts';
+import { unstorableValue } from './encodings.ts';
 import { ERRORS, kindOf } from './model-group.ts';
 import { type Request, ROUND_TRIP, SESSION_LIFETIME, SessionServer } from './session-server.ts';
 
@@ -179,7 +179,7 @@ export class SessionEpisode {
   #work(): void {
     const run = this.#run;
     for (let round = 0; round < 8; round++) {
-      const [[value, description], errors] = [nonPlainValue(run), [] as Error[]];
+      const [value, errors] = [unstorableValue(run), [] as Error[]];
       const reject = (error: unknown): void => void errors.push(error as Error);
       this.#write();
       this.#burst([5_000]);
@@ -187,13 +187,14 @@ export class SessionEpisode {
       this.#proposer.submit('', { timeout: run.pick('invalid', [-1, NaN]) }, reject, reject);
       this.#readers[0]?.submit({ kind: 'ask', query: Array(65).fill('.'.repeat(1 << 20)) }, {}, reject, reject);
       // A command may exceed the limit before its invalid part is reached.
-      const isLarge = plainSize(value, this.#server.commandBytesMax) !== null;
+      const mayBeLarge = plainSize(value, this.#server.commandBytesMax - ENVELOPE_BYTES) !== null;
+      const isLarge = mayBeLarge && kindOf(errors[0] as Error) === 'commandTooLarge';
       run.expect('invalid calls', errors.map(kindOf), [
         isLarge ? 'commandTooLarge' : 'commandMalformed',
         'OPTION_INVALID',
         'VALUE_REFUSED',
       ]);
-      if (!isLarge) run.expect('the invalid part', /contains (.*)\. Use/.exec(`${errors[0]}`)?.[1], description);
+      if (!isLarge) run.expect('whether the error has a path', /at command\b/.test(`${errors[0]}`), true);
       this.#complete();
       this.#server.clock.advance(SESSION_LIFETIME / 8);
     }

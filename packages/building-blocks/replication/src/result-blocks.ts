@@ -6,7 +6,7 @@
 
 import { threshold } from '@troupe/protocol/internal';
 import type { SessionResult } from '@troupe/state-machine';
-import { holdsStoredObject, plainCopy } from '@troupe/state-machine/internal';
+import { decoded, EncodedValue, holdsStoredObject, plainCopy } from '@troupe/state-machine/internal';
 import { type Block, BlockReader, BlockWriter, isBlock, type TakeValue } from './block.ts';
 import type { MemberResult } from './member-machine.ts';
 
@@ -42,10 +42,21 @@ export function resultSender(): (result: unknown) => SentResult {
 
 const isShared = (each: SessionResult<unknown>): boolean => each.kind === 'done' && holdsStoredObject(each.result);
 
-/** Returns a result that shares no object with another, and holds none twice. */
-function unshared(each: SessionResult<unknown>): SessionResult<unknown> {
-  if (each.kind !== 'done' || !holdsStoredObject(each.result)) return each;
+/** Returns the value of an encoded result, or a result that shares no object with another and holds none twice. */
+function received(each: SessionResult<unknown>): SessionResult<unknown> {
+  if (each.kind !== 'done') return each;
+  if (each.result instanceof EncodedValue) return decodedResult(each.result);
+  if (!holdsStoredObject(each.result)) return each;
   return { kind: 'done', result: plainCopy(each.result)?.copy ?? each.result };
+}
+
+function decodedResult(result: EncodedValue): SessionResult<unknown> {
+  try {
+    return { kind: 'done', result: decoded(result) };
+  } catch {
+    // The `decode` function of a class has thrown.
+    return { kind: 'session-refused', reason: 'malformed-result' };
+  }
 }
 
 function numbersOf(results: readonly SessionResult<unknown>[]): Float64Array | undefined {
@@ -73,12 +84,12 @@ export function resultReceiver(): (sent: readonly (SentResult | undefined)[]) =>
     if (sent.length === 1 && sent[0] instanceof Float64Array) return sent[0];
     const results: ReceivedResult[] = [];
     const take: TakeValue = (kind, value) => {
-      results.push(kind === DONE ? unshared({ kind: 'done', result: value }) : (value as SessionResult<unknown>));
+      results.push(kind === DONE ? received({ kind: 'done', result: value }) : (value as SessionResult<unknown>));
     };
     for (const each of sent) {
       if (isBlock(each)) blocks.each(each, () => take);
       else if (each instanceof Float64Array) for (const result of each) results.push(result);
-      else if (Array.isArray(each)) for (const result of each) results.push(unshared(result));
+      else if (Array.isArray(each)) for (const result of each) results.push(received(result));
       else if (each !== undefined) results.push(each as SessionResult<unknown>);
     }
     return results;

@@ -55,6 +55,7 @@ function copyOfOther(value: object, copies: Copies): object {
     copies.set(value, instance);
     return instance;
   }
+  if (Array.isArray(value) && isLongAndSparse(value)) return copyOfSparse(value, copies);
   const copy = inJoinedBuffer(value, copies) ?? withoutParts(value);
   if (copy === undefined) return value;
   copies.set(value, copy);
@@ -67,6 +68,19 @@ function copyOfOther(value: object, copies: Copies): object {
     for (const [key, item] of value as Map<unknown, unknown>) copy.set(copyOf(key, copies), copyOf(item, copies));
   else if (copy instanceof Set) for (const item of value as Set<unknown>) copy.add(copyOf(item, copies));
   else if (copy instanceof Error) fillError(copy, value as Error, copies);
+  return copy;
+}
+
+const HOLES_VISITED_MAX = 2 ** 16;
+
+/** Such an array is small to send, but visiting its holes could take minutes. */
+export const isLongAndSparse = (array: readonly unknown[]): boolean =>
+  array.length > HOLES_VISITED_MAX && Object.values(array).length < array.length;
+
+function copyOfSparse(array: readonly unknown[], copies: Copies): unknown[] {
+  const copy: unknown[] = Object.assign([], { length: array.length });
+  copies.set(array, copy);
+  for (const [key, item] of Object.entries(array)) Reflect.set(copy, key, copyOf(item, copies));
   return copy;
 }
 

@@ -5,18 +5,21 @@
  * fields that are undefined. Raise the format of `ReplayCheck` with every change to it.
  */
 import { instanceParts, isInstance } from '@troupe/protocol';
-import { isRecord } from '@troupe/protocol/internal';
-import { hooksOf } from '@troupe/state-machine/internal';
+import { isLongAndSparse, isRecord } from '@troupe/protocol/internal';
+import { decoded, EncodedValue, hooksOf } from '@troupe/state-machine/internal';
 import { hashOf, mix } from './state-digest.ts';
 
 const Seed = { List: 11, Unordered: 12, Error: 13, Null: 14 } as const;
 const SHORT_TEXT_MAX = 128;
-const HOLES_VISITED_MAX = 2 ** 16;
 const FNV_PRIME = 0x01000193;
 
 /** @internal Returns the function that hashes the results of a machine. */
 export const resultHasherOf = (machine: object): ((result: unknown) => number) =>
-  hooksOf(machine).hashResult ?? resultHashOf;
+  hooksOf(machine).hashResult ?? keptResultHashOf;
+
+/** The bytes of an encoded result show which objects are shared. */
+const keptResultHashOf = (result: unknown): number =>
+  result instanceof EncodedValue ? resultHashOf(decoded(result), new Map()) : resultHashOf(result);
 
 /** @internal @param known needed for a value that may have cycles or shared objects */
 export function resultHashOf(value: unknown, known?: Map<object, number>): number {
@@ -54,10 +57,6 @@ function objectHashOf(value: object, known: Map<object, number> | undefined): nu
   } else return isInstance(value) ? resultHashOf(instanceParts(value).data, known) : hashOf(value);
   return mix(Seed.Unordered, hash);
 }
-
-/** Such an array is small to send, but visiting its holes could take minutes. */
-const isLongAndSparse = (array: readonly unknown[]): boolean =>
-  array.length > HOLES_VISITED_MAX && Object.values(array).length < array.length;
 
 function textHashOf(text: string): number {
   if (text.length > SHORT_TEXT_MAX) return hashOf(text);

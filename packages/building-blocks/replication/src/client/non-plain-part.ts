@@ -5,12 +5,12 @@ import { plainCopy } from '@troupe/state-machine';
 const PATH_SHOWN_MAX = 160;
 
 /** Describes the part that is not plain data, such as `an instance of class Date at command.value.due`. */
-export function refusedPart(command: unknown): string {
+export function refusedPart(command: unknown, root: string): string {
   const path: string[] = [];
   const what =
     search(command, path, new Set(), new Map()) ??
     'an instance that its class cannot encode and decode, or too many repeated objects,';
-  return `${what} at ${truncate(`command${path.join('')}`, PATH_SHOWN_MAX)}`;
+  return `${what} at ${truncate(`${root}${path.join('')}`, PATH_SHOWN_MAX)}`;
 }
 
 /**

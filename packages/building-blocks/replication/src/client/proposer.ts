@@ -3,12 +3,13 @@
 import { threshold } from '@troupe/protocol/internal';
 import type { Cancel } from '@troupe/service-kit';
 import { checkCaller, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
-import { plainCopy, plainSize, type SessionCommand, type SessionResult } from '@troupe/state-machine';
+import type { SessionCommand, SessionResult } from '@troupe/state-machine';
+import type { Measured } from '@troupe/state-machine/internal';
 import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../result-blocks.ts';
+import { asTree, copyCall } from '../stored-values.ts';
 import { ClientSession } from './client-session.ts';
 import { Dispatcher } from './dispatcher.ts';
-import { refusedPart } from './non-plain-part.ts';
 import { type PendingCall, unsettled } from './pending-call.ts';
 import type { ReplicaGroup } from './replica-group.ts';
 import type { Acknowledge } from './unknown-outcomes.ts';
@@ -113,12 +114,14 @@ export class Proposer<Request, Reply> {
     resolve: (result: unknown) => void,
     reject: (error: unknown) => void,
   ): void {
-    const { commandBytesMax } = this.options;
-    const bytes = (plainSize(command, commandBytesMax) ?? 0) + ENVELOPE_BYTES;
-    if (bytes > commandBytesMax) return reject(this.tooLarge(bytes));
-    // The command is encoded later, once per attempt. Copy it so that the caller's later changes have no effect.
-    const copied = plainCopy(command);
-    if (copied === null) return reject(this.malformed(`it contains ${refusedPart(command)}`));
+    let copied: Measured | undefined;
+    try {
+      // The command is encoded later, once per attempt. Copy it so that the caller's later changes have no effect.
+      copied = copyCall(command, 'command', this.options.commandBytesMax - ENVELOPE_BYTES);
+    } catch (error) {
+      return reject(this.malformed(error));
+    }
+    if (copied === undefined) return reject(this.tooLarge());
     try {
       if (options === undefined) checkCaller();
       else checkRequestOptions('a proposal', options);
@@ -126,7 +129,7 @@ export class Proposer<Request, Reply> {
       return reject(error);
     }
     this.wasActive = true;
-    this.commands.submit(copied.copy, bytes, options, resolve, reject);
+    this.commands.submit(copied.copy, copied.bytes + ENVELOPE_BYTES, options, resolve, reject);
   }
 
   /** Fails pending commands with `error`, tries to close the session, then calls `done`. A session left open expires. */
@@ -232,7 +235,7 @@ export class Proposer<Request, Reply> {
           blocks.begin(itemSession.id, answeredBelow, awaited);
           session = itemSession;
         }
-        isHandled = this.addToBlock(item, sequence - answeredBelow);
+        isHandled = this.addToBlock(item, sequence - answeredBelow, isOrdered);
         if (!isHandled) endBlock();
       }
       if (!isOrdered) itemSession.unorderedBelow = Math.max(itemSession.unorderedBelow, next);
@@ -241,14 +244,18 @@ export class Proposer<Request, Reply> {
     return entries;
   }
 
-  /** Returns false if the command needs a new block. Fails a command that fits in no block. */
-  private addToBlock(item: PendingCall, number: number): boolean {
+  /**
+   * Returns false if the command needs a new block. Fails a command that fits in no block.
+   *
+   * @param hasTrailer whether the block follows the message rule, and not that of release 0.8
+   */
+  private addToBlock(item: PendingCall, number: number, hasTrailer: boolean): boolean {
     const { blocks } = this;
     if (blocks.size >= SHARED_BYTES.value) return false;
     try {
-      if (blocks.add(number, item.data)) return true;
+      if (blocks.add(number, hasTrailer ? item.data : asTree(item.data))) return true;
     } catch (error) {
-      item.fail(this.malformed(error instanceof Error ? error.message : String(error), error));
+      item.fail(this.malformed(error));
       return true;
     }
     if (!blocks.isEmpty) return false;
@@ -276,7 +283,7 @@ export class Proposer<Request, Reply> {
     if (reason === 'too-many-unanswered') return false;
     if (reason === 'malformed-result') {
       const message =
-        "The machine's apply returned a result that is not plain data, such as a promise from an async apply, a function, a class instance, a Date, a cycle or a graph with very many paths. The command was applied: do not repeat it.";
+        "The machine's apply returned a result that cannot be stored, such as a promise from an async apply, a function, a ref or an instance of an unregistered class. The command was applied: do not repeat it.";
       item.fail(errors.create('resultMalformed', message));
       return true;
     }
@@ -290,18 +297,17 @@ export class Proposer<Request, Reply> {
     return true;
   }
 
-  private tooLarge(bytes?: number): Error {
+  private tooLarge(): Error {
     const { commandBytesMax } = this.options;
-    const size = bytes === undefined ? '' : ` It has at least ${bytes} bytes.`;
     return this.group.errors.create(
       'commandTooLarge',
-      `The command exceeds the limit of ${commandBytesMax} bytes.${size} Split it, or raise commandBytesMax in ${this.protocol.definedBy}.`,
-      { bytes, commandBytesMax },
+      `The command exceeds the limit of ${commandBytesMax} bytes. Split it, or raise commandBytesMax in ${this.protocol.definedBy}.`,
+      { commandBytesMax },
     );
   }
 
-  private malformed(why: string, cause?: unknown): Error {
-    const message = `The command is not plain data: ${why}. Use primitives, arrays, objects, maps, sets and typed arrays.`;
+  private malformed(cause: unknown): Error {
+    const message = `The command was not sent. ${cause instanceof Error ? cause.message : String(cause)}`;
     return this.group.errors.create('commandMalformed', message, {}, cause);
   }
 }

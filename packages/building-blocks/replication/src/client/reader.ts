@@ -1,8 +1,8 @@
 /** Sends queries. Queries made in the same turn share a request, which is retried until it is answered. */
 import { TroupeError } from '@troupe/protocol';
 import type { RequestOptions } from '@troupe/service-kit';
-import { plainCopy, plainSize } from '@troupe/state-machine';
 import type { MemberAnswer, MemberQuery } from '../member-machine.ts';
+import { copyIfStorable } from '../stored-values.ts';
 import type { ClientErrors } from './client-errors.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { unsettled } from './pending-call.ts';
@@ -65,11 +65,10 @@ export class Reader<Request, Reply> {
     resolve: (answer: MemberAnswer<unknown>) => void,
     reject: (error: unknown) => void,
   ): void {
-    // The query is sent later, so copy it now. A query that is not plain data is rejected when it is sent.
-    // Measure it first: a sparse array or repeated objects can take almost forever to copy.
-    if ((plainSize(query, QUERY_BYTES_MAX) ?? 0) > QUERY_BYTES_MAX) return reject(tooLarge());
-    const copy = plainCopy(query)?.copy ?? query;
-    this.reads.submit(copy, QUERY_BYTES, options, resolve as (answer: unknown) => void, reject);
+    // The query is sent later, so copy it now.
+    const copied = copyIfStorable(query, QUERY_BYTES_MAX);
+    if (copied === undefined) return reject(tooLarge());
+    this.reads.submit(copied.copy, QUERY_BYTES, options, resolve as (answer: unknown) => void, reject);
   }
 
   /** Fails every pending and future query with `error`. */

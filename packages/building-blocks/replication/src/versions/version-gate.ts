@@ -1,8 +1,8 @@
 /** Keeps a call that needs a later version out of the log, where members with the earlier code would meet it. */
 import { TroupeError } from '@troupe/protocol';
 import { checkRequestOptions, type RequestOptions, TIMEOUT_DEFAULT, withinLimits } from '@troupe/service-kit';
-import { plainCopy, plainSize } from '@troupe/state-machine';
 import { mustHaveVersion, notYet, type Versions } from '@troupe/state-machine/internal';
+import { copyIfStorable } from '../stored-values.ts';
 import { answersIn, type Reports } from './version-report.ts';
 import { POLL_MILLISECONDS, stoppedIn, type VersionSurvey } from './version-survey.ts';
 
@@ -63,7 +63,8 @@ export class VersionGate {
     const { host } = lifetime;
     if (options !== undefined) checkRequestOptions('a call', options, Object.keys(options ?? {}));
     const { timeout = TIMEOUT_DEFAULT, signal } = options ?? {};
-    const copy = copyOf(call);
+    // The handle itself rejects a call that is too large.
+    const copy = (copyIfStorable(call, COPIED_BYTES_MAX)?.copy ?? call) as Call;
     const deadline = host.now() + timeout;
     const timedOut = new TroupeError(
       'TROUPE_VERSION_NOT_YET',
@@ -95,11 +96,4 @@ export class VersionGate {
     this.#learning ??= untilKnown().finally(() => (this.#learning = undefined));
     return this.#learning;
   };
-}
-
-/** The handle itself rejects or encodes a call that is too large, or that is not plain data. */
-function copyOf<Call>(call: Call): Call {
-  const bytes = plainSize(call, COPIED_BYTES_MAX) ?? Number.POSITIVE_INFINITY;
-  const copied = bytes > COPIED_BYTES_MAX ? null : plainCopy(call);
-  return copied === null ? call : (copied.copy as Call);
 }

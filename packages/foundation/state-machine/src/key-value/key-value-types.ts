@@ -26,8 +26,8 @@ export type KeyValueCommand =
   | { readonly kind: 'pass-time' };
 
 /**
- * The condition of a compare-and-set. Revision 0 means that the key does not exist. Values are compared as plain data,
- * ignoring key order.
+ * The condition of a compare-and-set. Revision 0 means that the key does not exist. The comparison of values ignores
+ * the order of keys, and which objects are shared.
  */
 export type Expectation = { readonly revision: number } | { readonly value: unknown };
 
@@ -42,7 +42,11 @@ export type KeyValueResult =
   | { readonly kind: 'lease-renewed'; readonly expiresAt: Ticks }
   /** Also returned if the lease did not exist. */
   | { readonly kind: 'lease-revoked' }
-  | { readonly kind: 'time-passed' }
+  | {
+      readonly kind: 'time-passed';
+      /** @internal The log time, for a `KeyValueStore`. */
+      readonly time?: Ticks;
+    }
   /** Nothing was changed. */
   | { readonly kind: 'refused'; readonly reason: KeyValueRefusal; readonly detail: string };
 

@@ -1,5 +1,6 @@
 /** Leases, which expire by log time, and the keys attached to them. */
 import type { Ticks } from '@troupe/protocol';
+import type { KeyValueAnswer } from './key-value-types.ts';
 
 export interface Lease {
   readonly id: number;
@@ -9,6 +10,14 @@ export interface Lease {
 }
 
 const NONE: readonly Lease[] = [];
+const NO_IDS: readonly number[] = [];
+
+/** Returns the lease of each entry in an answer that has one. */
+export function leasesIn(answer: KeyValueAnswer): readonly number[] {
+  if (answer.kind === 'range') return answer.entries.flatMap(({ lease }) => lease ?? []);
+  const lease = answer.kind === 'entry' ? answer.entry?.lease : undefined;
+  return typeof lease === 'number' ? [lease] : NO_IDS;
+}
 
 /** @internal */
 export class LeaseTable {

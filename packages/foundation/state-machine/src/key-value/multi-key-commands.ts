@@ -6,7 +6,7 @@
 import { recordBatch } from './batches.ts';
 import { entryOf, type KeyValueLimits, type KeyValueState, put, remove, sizeOf } from './key-value-state.ts';
 import type { KeyValueCondition, KeyValueOperation, MultiKeyCommand, MultiKeyResult } from './transaction-types.ts';
-import { checkExpectation, checkKey, checkValue, isAsExpected, refused } from './validation.ts';
+import { checkExpectation, checkKey, checkValue, isAsExpected, refused, withKeptValue } from './validation.ts';
 
 /** The most conditions of a transaction, and the most operations in each of its lists. */
 const ITEMS_MAX = 128;
@@ -34,7 +34,7 @@ export function applyTransaction(
     checkOperations('failure', failure, limits);
   if (malformed !== undefined) return malformed;
   const succeeded = conditions.every((condition) => holds(state, condition));
-  const operations = succeeded ? success : failure;
+  const operations = (succeeded ? success : failure).map((each) => (each.kind === 'put' ? withKeptValue(each) : each));
   const sizes = newSizes(state, operations, limits);
   if (!(sizes instanceof Map)) return sizes;
   const after = state.revision;
@@ -147,7 +147,7 @@ function checkOperations(
     if (written.has(operation.key))
       return refused('malformed-command', 'a key that the list does not write already', operation.key);
     written.add(operation.key);
-    const size = operation.kind === 'put' ? checkValue(operation.value, limits) : 0;
+    const size = operation.kind === 'put' ? checkValue(withKeptValue(operation).value, limits) : 0;
     return typeof size === 'object' ? size : undefined;
   });
 }

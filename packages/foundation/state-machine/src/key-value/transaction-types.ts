@@ -4,7 +4,7 @@ import type { KeyValueAnswer, KeyValueEntry, KeyValueQuery, KeyValueRefusal } fr
 /**
  * Compares the revision or the value of a key with the given one. The default `operator` is `'='`.
  *
- * A key that does not exist has revision 0, and fails every comparison of its value. Values are compared as plain data,
+ * A key that does not exist has revision 0, and fails every comparison of its value. Values are compared deeply,
  * ignoring key order.
  */
 export type KeyValueCondition =

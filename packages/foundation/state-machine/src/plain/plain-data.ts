@@ -11,6 +11,7 @@ import {
   PLAIN_DEPTH_MAX,
 } from '@troupe/protocol';
 import { isBuiltIn, isRecord, localPrototypeOf } from '@troupe/protocol/internal';
+import { EncodedValue } from '../values/encoded-value.ts';
 import { decimalLength } from './decimal-length.ts';
 import { graphSize, wordsIn } from './plain-tree.ts';
 
@@ -112,6 +113,7 @@ export function isSamePlain(one: unknown, other: unknown): boolean {
       viewIndex(one) === viewIndex(other) &&
       hasSameItems(one as Uint8Array, other as Uint8Array, isSameElement)
     );
+  if (one instanceof EncodedValue) return other instanceof EncodedValue && isSamePlain(one.bytes, other.bytes);
   // The elements of maps and sets have no positions to compare by.
   if (!isRecord(one)) return fingerprint(one) === fingerprint(other);
   if (!isRecord(other)) return false;
@@ -185,6 +187,7 @@ function copyOfObject(value: object, depth: number, budget: Budget): object {
     spend(budget, words);
     return copy;
   }
+  if (value instanceof EncodedValue) return value;
   const part = (item: unknown): unknown => copyOf(item, depth + 1, budget);
   if (Array.isArray(value)) {
     spend(budget, 1 + value.length);

@@ -11,8 +11,9 @@
 import { assertOption, type Ticks, ticks } from '@troupe/protocol';
 import { applyOf, immutableResultsOf } from '../machine-hooks.ts';
 import { trustMethods } from '../pages/paged-snapshots.ts';
-import { plainCopy, plainSize } from '../plain/plain-data.ts';
+import { plainSize } from '../plain/plain-data.ts';
 import type { Applying, StateMachine } from '../state-machine.ts';
+import { keptCopy, keptForm } from '../values/message-rule.ts';
 import { MALFORMED_RESULT, Replies, type Reply, type Session } from './replies.ts';
 import { sessionSnapshots } from './session-snapshots.ts';
 
@@ -49,7 +50,7 @@ export type SessionRefusal =
   /** The command was not applied. Send it again when earlier commands have been answered. */
   | 'too-many-unanswered'
   | 'malformed-command'
-  /** The command was applied, but its result is not plain data and cannot be kept. */
+  /** The command was applied, but its result cannot be stored. */
   | 'malformed-result';
 
 /** The limits of client sessions. `SESSION_DEFAULTS` has the default values. */
@@ -192,8 +193,9 @@ export function sessionMachine<State, Command, Query, Result, Answer>(
     const immutable = immutableResults();
     if (immutable?.isFlat(result)) return { kind: 'done', result };
     if (immutable === undefined || !mayShare) return replyWithCopy(result);
+    const kept = keptForm(result, false) as Result;
     // A stored value may be nested too deeply to be part of a result.
-    return plainSize(result) === null ? MALFORMED_RESULT : { kind: 'done', result };
+    return plainSize(kept) === null ? MALFORMED_RESULT : { kind: 'done', result: kept };
   }
 }
 
@@ -205,7 +207,7 @@ function firstInOrder(session: Session<unknown> | undefined, awaitedBelow: numbe
 
 /** Copies a result. It may refer to state that changes later, and a retry must get the original result. */
 function replyWithCopy<Result>(result: Result): Reply<Result> {
-  const copied = plainCopy(notAwaited(result));
+  const copied = keptCopy(notAwaited(result));
   // Keeping a result that is not plain data would crash every replica at its next log snapshot, and after each restart.
   return copied === null ? MALFORMED_RESULT : { kind: 'done', result: copied.copy as Result };
 }

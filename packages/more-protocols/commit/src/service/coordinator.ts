@@ -1,7 +1,6 @@
 import { type AnyDefinition, mustBeObject, optionInvalid } from '@troupe/actors';
 import { type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import type { RaftStatus } from '@troupe/raft';
-import { refusedPart } from '@troupe/replication';
 import {
   type BackupRun,
   type BackupSource,
@@ -15,13 +14,14 @@ import {
   mustRunDefinition,
   type RequestOptions,
 } from '@troupe/service-kit';
-import { plainSize, plainToBytes } from '@troupe/state-machine';
+import { plainToBytes } from '@troupe/state-machine';
 import type { CommitProtocol, ParticipantReply, ParticipantRequest, TransactionId } from '../index.ts';
 import { COMMIT_SUBJECT, commitPages, type ParticipantPage } from './backup.ts';
 import { CALL_MILLISECONDS, CoordinatorClient, failureOf } from './coordinator-client.ts';
 import type { Log } from './deployment.ts';
 import { commitError } from './errors.ts';
 import { findRestarting, type ParticipantRef, watchParticipants } from './participant-runtime.ts';
+import { storedCopy } from './stored-copy.ts';
 
 /** The options of `run` for which `start` and `attach` take defaults. */
 export interface RunDefaults {
@@ -114,6 +114,8 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const { signal, timeout: given = this.#defaults.timeout } = options;
     const limited = Math.min(TIMEOUT_MAX, Math.max(1, Math.ceil(given)));
     const { protocol, timeout } = runOptionsOf({ ...options, timeout: limited }, this.#defaults);
+    const encode = (name: string, payload: unknown): Uint8Array =>
+      plainToBytes(storedCopy(this.#host, `The payload for '${name}'`, payload, PAYLOAD_BYTES_MAX));
     const parts = new Map(Object.entries(payloads).map(([name, payload]) => [name as NodeId, encode(name, payload)]));
     if (parts.size === 0) throw optionInvalid('the payloads of a transaction', 'at least one participant', payloads);
     const { group, listed, refs } = this.#roster;
@@ -188,20 +190,4 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const kind = mayBeDown ? 'not-running' : undefined;
     throw commitError('TROUPE_COMMIT_PARTICIPANT_UNKNOWN', message, data, undefined, kind);
   }
-}
-
-function encode(name: string, payload: unknown): Uint8Array {
-  mustBePlain(`The payload for '${name}'`, payload, PAYLOAD_BYTES_MAX);
-  return plainToBytes(payload);
-}
-
-/** @throws TROUPE_COMMIT_VALUE_INVALID */
-export function mustBePlain(what: string, value: unknown, bytesMax: number): void {
-  const size = plainSize(value, bytesMax);
-  if (size !== null && size <= bytesMax) return;
-  const problem =
-    size === null
-      ? `contains ${refusedPart(value)}. Use primitives, arrays, objects, maps, sets and typed arrays`
-      : `is larger than ${bytesMax} bytes. Split it`;
-  throw commitError('TROUPE_COMMIT_VALUE_INVALID', `${what} ${problem}.`);
 }

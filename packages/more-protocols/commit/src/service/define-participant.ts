@@ -1,5 +1,6 @@
 import { type Definition, defineActor, mustBeObject, mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
+import { registerStoredValues } from '@troupe/replication/internal';
 import type { ParticipantRequest, TransactionParticipant } from '../index.ts';
 import type { ParticipantHooks, ParticipantSettings } from './hook-runner.ts';
 import { type ParticipantProtocol, ParticipantRuntime, type ParticipantStart } from './participant-runtime.ts';
@@ -35,6 +36,7 @@ export function defineParticipant<Payload>(
   hooks: ParticipantHooks<Payload>,
   settings: ParticipantSettings = {},
 ): ParticipantDefinition<Payload> {
+  registerStoredValues();
   mustBeObject('the hooks of defineParticipant', hooks);
   for (const hook of ['prepare', 'commit', 'abort'] as const)
     if (typeof hooks[hook] !== 'function') throw optionInvalid(`hooks.${hook}`, 'a function', hooks[hook]);

@@ -14,7 +14,7 @@ export const COMMIT_ERRORS = {
   TROUPE_COMMIT_PARTICIPANT_UNKNOWN:
     'A transaction names a participant that was not started. Nothing was sent. Check the name against `participants`. If the participant may only be down, the kind is `not-running`.',
   TROUPE_COMMIT_VALUE_INVALID:
-    'A payload, key or value is too large or is not plain data. Nothing was sent. Use smaller, plain data.',
+    'A payload, key or value is too large, or holds something that cannot be stored, such as a function or a ref. Nothing was sent. The message has the limit or the path.',
   TROUPE_COMMIT_HOOK_TIMEOUT:
     "A participant's hook exceeded its `timeout`, and its signal was aborted. A `prepare` votes no, and the other hooks are retried. Check the resource, or raise the timeout.",
   TROUPE_COMMIT_POSTGRES_SETUP:

@@ -3,6 +3,7 @@ import type { Context } from '@troupe/actors';
 import { type Findings, Monitor } from '@troupe/actors/host';
 import { type ClientHost, clientHost } from '@troupe/service-kit';
 import { plainFromBytes } from '@troupe/state-machine';
+import { decoded } from '@troupe/state-machine/internal';
 import type { TransactionId, TransactionParticipant } from '../index.ts';
 import { commitError } from './errors.ts';
 
@@ -175,7 +176,7 @@ export class HookRunner {
     try {
       signal.throwIfAborted();
       const context = { id, globalId, participant: this.#participant, signal, ctx: this.#ctx, memo };
-      const result = await this.#hooks[hook](plainFromBytes(payload as Uint8Array) as never, context);
+      const result = await this.#hooks[hook](decoded(plainFromBytes(payload as Uint8Array)) as never, context);
       return hook === 'prepare' && result === false ? 'prepare returned false' : null;
     } catch (error) {
       if (hook !== 'prepare' && !signal.aborted)

@@ -12,9 +12,9 @@ export const PAXOS_ERRORS = {
   TROUPE_PAXOS_OVERLOADED:
     "The handle's request queue is full, or the leader stayed at its limit. Wait for pending requests before sending more.",
   TROUPE_PAXOS_COMMAND_INVALID:
-    'A command is larger than `commandBytesMax` or is not plain data. It was not applied. Split it, or use plain data.',
+    'A command is larger than `commandBytesMax` or cannot be stored. It was not applied. Split it, or remove the part that the message names.',
   TROUPE_PAXOS_MACHINE_FAILED:
-    "The machine's `apply` or `query` threw, or `apply` returned a value that is not plain data. Fix the machine.",
+    "The machine's `apply` or `query` threw, or `apply` returned a value that cannot be stored. Fix the machine.",
   TROUPE_PAXOS_CLOSED: 'The handle is closed. Start the group again, or attach a new handle.',
   TROUPE_PAXOS_REFUSED: 'The key-value machine rejected a command or query, and nothing changed. See `data.reason`.',
   TROUPE_PAXOS_COMPACTED:

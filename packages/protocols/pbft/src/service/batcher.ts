@@ -1,14 +1,15 @@
 /** Packs the commands, or the queries, of one turn into operations, and settles each call with its result or its timeout. */
 
 import { threshold } from '@troupe/protocol/internal';
-import { BlockWriter, PendingCall, refusedPart } from '@troupe/replication';
-import type { Admission } from '@troupe/replication/internal';
+import { BlockWriter, PendingCall } from '@troupe/replication';
+import { type Admission, asTree, copyCall } from '@troupe/replication/internal';
 import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
-import { plainCopy, plainSize } from '@troupe/state-machine';
+import { decoded, type Measured } from '@troupe/state-machine/internal';
 import type { PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
-import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from './operations.ts';
+import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure, Rule } from './operations.ts';
+import type { Releases } from './parties/party-releases.ts';
 import type { WriteGate } from './write-gate.ts';
 
 /** Further calls wait in the queue, where they form larger operations. */
@@ -24,6 +25,8 @@ export interface BatcherOptions {
   readonly gate?: WriteGate | undefined;
   /** Returns an error while the replicas do not admit this client. */
   readonly rejection?: (() => Error | undefined) | undefined;
+  /** Absent for Troupe's own queries, which every release answers alike. */
+  readonly releases?: Releases | undefined;
   /** Sends an operation. @returns a function that abandons it */
   send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
 }
@@ -44,6 +47,7 @@ export class Batcher {
   private queuedBytes = 0;
   private isScheduled = false;
   private closedWith: Error | undefined;
+  private readonly resume = (): void => this.schedule();
 
   constructor(scheduler: Scheduler, options: BatcherOptions) {
     this.scheduler = scheduler;
@@ -65,18 +69,15 @@ export class Batcher {
       else check(options);
       const signal = options?.signal;
       if (signal?.aborted === true) throw CLIENT_ERRORS.cancelled(signal);
-      const bytes = plainSize(data, this.options.requestBytesMax) ?? 0;
-      if (bytes > this.options.requestBytesMax) throw this.tooLarge();
       // The value is encoded later, and the caller may have changed it by then.
-      const copied = plainCopy(data);
-      if (copied === null) throw this.notPlain(refusedPart(data));
+      const { copy, bytes } = this.copyOf(data);
       if (this.queue.length >= QUEUED_CALLS_MAX || this.queuedBytes > QUEUED_BYTES_MAX)
         throw serviceError(
           'TROUPE_PBFT_OVERLOADED',
           `${this.queue.length} calls are queued. Await some of them first.`,
         );
       const call = new PendingCall(
-        copied.copy,
+        copy,
         bytes,
         options?.timeout ?? TIMEOUT_DEFAULT,
         resolve,
@@ -149,24 +150,27 @@ export class Batcher {
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
-    const { gate, admission } = this.options;
-    const resume = (): void => this.schedule();
+    const { gate, admission, releases } = this.options;
+    const { resume } = this;
+    const areCurrent = releases === undefined ? false : releases.areCurrent();
+    if (areCurrent === undefined) return releases?.whenKnown?.(resume);
+    const rule = areCurrent ? Rule.Message : Rule.Tree;
     if (gate?.admits(queue, now, resume) === false) return this.dropSettled();
     const end = admission?.admitted(queue, resume) ?? queue.length;
     let taken = 0;
-    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end);
+    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end, rule);
     if (taken > 0) this.queue = queue.slice(taken);
   }
 
   /** Sends one operation with the queued calls from `start` to `end`. @returns the position of the first call left */
-  private sendFrom(start: number, end: number): number {
+  private sendFrom(start: number, end: number, rule: number): number {
     const { blocks, queue } = this;
     const calls: PendingCall[] = [];
-    blocks.begin(0, 0);
+    blocks.begin(rule, 0);
     let at = start;
     for (; at < end && calls.length < CALLS_PER_OPERATION_MAX; at++) {
       const call = queue[at] as PendingCall;
-      if (!call.isSettled && !this.pack(call, calls)) break;
+      if (!call.isSettled && !this.pack(call, calls, rule)) break;
       this.queuedBytes -= call.bytes;
     }
     if (calls.length === 0) return at;
@@ -178,18 +182,20 @@ export class Batcher {
   }
 
   /** Adds a call to the block, or fails it if no block can hold it. @returns false if it needs the next block */
-  private pack(call: PendingCall, calls: PendingCall[]): boolean {
+  private pack(call: PendingCall, calls: PendingCall[], rule: number): boolean {
+    const add = (number: number, { data }: PendingCall): boolean =>
+      this.blocks.add(number, rule === Rule.Message ? data : asTree(data, this.options.kind));
     try {
-      if (this.blocks.add(calls.length, call.data)) {
+      if (add(calls.length, call)) {
         call.beginAttempt();
         calls.push(call);
       } else if (calls.length > 0) return false;
       else call.fail(this.tooLarge());
     } catch (error) {
-      call.fail(this.notPlain((error as Error).message));
+      call.fail(this.notStorable(error));
       // The encoder's state is unknown now, so the block is written again.
-      this.blocks.begin(0, 0);
-      for (const [number, { data }] of calls.entries()) this.blocks.add(number, data);
+      this.blocks.begin(rule, 0);
+      for (const [number, each] of calls.entries()) add(number, each);
     }
     return true;
   }
@@ -204,7 +210,7 @@ export class Batcher {
       if (call.isSettled) continue;
       if (outcome.kind === 'session-expired' && this.options.kind === 'query') repeated.push(call);
       else if (at >= results.length) call.fail(sessionEnded(outcome));
-      else if (!(result instanceof Failure)) call.succeed(result);
+      else if (!(result instanceof Failure)) succeed(call, result, this.options.kind);
       else if (result.isCrowdedOut && this.options.kind === 'query') repeated.push(call);
       else call.fail(machineFailed(this.options.kind, result));
     }
@@ -260,11 +266,28 @@ export class Batcher {
     return CLIENT_ERRORS.create('commandTooLarge', message, { limit });
   }
 
-  private notPlain(found: string): Error {
-    return serviceError(
-      'TROUPE_PBFT_NOT_PLAIN_DATA',
-      `Cannot send the ${this.options.kind}: ${found}. Use plain data.`,
-    );
+  private copyOf(data: unknown): Measured {
+    let copied: Measured | undefined;
+    try {
+      copied = copyCall(data, this.options.kind, this.options.requestBytesMax);
+    } catch (error) {
+      throw this.notStorable(error);
+    }
+    if (copied === undefined) throw this.tooLarge();
+    return copied;
+  }
+
+  private notStorable(cause: unknown): Error {
+    const message = `The ${this.options.kind} was not sent. ${(cause as Error).message}`;
+    return serviceError('TROUPE_PBFT_NOT_PLAIN_DATA', message, {}, cause);
+  }
+}
+
+function succeed(call: PendingCall, result: unknown, kind: string): void {
+  try {
+    call.succeed(decoded(result));
+  } catch (error) {
+    call.fail(machineFailed(kind, new Failure(`its result cannot be decoded (${(error as Error).message})`)));
   }
 }
 

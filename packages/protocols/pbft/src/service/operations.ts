@@ -6,9 +6,15 @@
  */
 import { type Block, BlockReader } from '@troupe/replication';
 import { plainFromBytes, plainSize, plainToBytes } from '@troupe/state-machine';
-import { PlainReader, PlainWriter } from '@troupe/state-machine/internal';
+import { keptForm, keptTree, PlainReader, PlainWriter, underMessageRule } from '@troupe/state-machine/internal';
 
 const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4, Switch: 5 } as const;
+
+/**
+ * The first number in the header of an operation's block. Under the message rule, a result that is no plain tree is an
+ * `EncodedValue`. Release 0.8 writes 0, and ignores the number.
+ */
+export const Rule = { Tree: 0, Message: 1 } as const;
 
 /** The most commands or queries in one operation. Replicas ignore an operation that has more. */
 export const CALLS_PER_OPERATION_MAX = 1_024;
@@ -50,8 +56,12 @@ export function decodeSwitch(data: Uint8Array): unknown {
 
 const blocks = new BlockReader();
 
-/** Returns the commands or queries of an operation. A malformed operation, which only a faulty client sends, has none. */
-export function decodeOperation(data: Uint8Array): unknown[] {
+/**
+ * Returns the commands or queries of an operation. A malformed operation, which only a faulty client sends, has none.
+ *
+ * @param onRule receives the operation's `Rule`
+ */
+export function decodeOperation(data: Uint8Array, onRule?: (rule: number) => void): unknown[] {
   const { buffer, byteOffset, length } = data;
   if (data[0] !== Encoding.TextBlock && data[0] !== Encoding.BinaryBlock) return [];
   const block =
@@ -59,8 +69,35 @@ export function decodeOperation(data: Uint8Array): unknown[] {
       ? Buffer.from(buffer, byteOffset, length).toString('latin1', 1)
       : new Uint8Array(data.subarray(1)).buffer;
   const values: unknown[] = [];
-  const isWhole = blocks.each(block, () => (_number, value) => void values.push(value));
+  const isWhole = blocks.each(block, (rule) => {
+    onRule?.(rule);
+    return (_number, value) => void values.push(value);
+  });
   return isWhole && values.length <= CALLS_PER_OPERATION_MAX ? values : [];
+}
+
+/**
+ * Calls `run` for each command or query of an operation, under the operation's rule, and encodes the results.
+ *
+ * @param keepsGraphs if false, a result that is plain data becomes a tree
+ * @param onResult as for `encodeResults`
+ */
+export function runOperation(
+  data: Uint8Array,
+  keepsGraphs: boolean,
+  run: (value: unknown) => unknown,
+  onResult?: (result: unknown) => void,
+): Uint8Array {
+  let rule: number = Rule.Tree;
+  const values = decodeOperation(data, (its) => (rule = its));
+  if (rule !== Rule.Message) return encodeResults(values, run, onResult);
+  const kept = (value: unknown): unknown =>
+    keepsGraphs ? keptForm(run(value)) : keptTree(run(value), RESULTS_BYTES_MAX);
+  return underMessageRule(
+    (all, each) => encodeResults(all, each, onResult, 'the result cannot be stored'),
+    values,
+    kept,
+  );
 }
 
 /** Reused, because allocating a buffer costs more than encoding a small result. */
@@ -71,11 +108,13 @@ const SPARE_BYTES_MAX = 1 << 20;
  * Calls `run` for each value and encodes the results. An exception becomes the arguments of a `Failure`.
  *
  * @param onResult receives each result that is not a `Failure`, before the next value runs
+ * @param notPlain the failure of a result that is not plain data. Checkpoints contain it, so it must not change.
  */
 export function encodeResults(
   values: readonly unknown[],
   run: (value: unknown) => unknown,
   onResult?: (result: unknown) => void,
+  notPlain = 'the result is not plain data',
 ): Uint8Array {
   const [all, one] = spareWriters ?? [new PlainWriter(), new PlainWriter()];
   spareWriters = undefined;
@@ -93,7 +132,7 @@ export function encodeResults(
         continue;
       }
       const size = plainSize(result, RESULTS_BYTES_MAX);
-      if (size === null) all.write(['the result is not plain data', false], 1);
+      if (size === null) all.write([notPlain, false], 1);
       else if (bytes + size > RESULTS_BYTES_MAX)
         all.write([`the results of one request exceed ${RESULTS_BYTES_MAX} bytes`, size <= RESULTS_BYTES_MAX], 1);
       else {

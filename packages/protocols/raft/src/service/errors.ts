@@ -13,9 +13,9 @@ export const RAFT_HOST_ERRORS = {
   TROUPE_RAFT_COMMAND_TOO_LARGE:
     'A command is larger than commandBytesMax. Split it, or store large values elsewhere and replicate their names.',
   TROUPE_RAFT_COMMAND_MALFORMED:
-    'A command is not plain data, so it cannot be stored in the log. Use primitives, arrays, objects, maps, sets and typed arrays.',
+    'A command holds a value that cannot be stored, such as a function, a ref or an instance of an unregistered class. Nothing was sent. The message has its path.',
   TROUPE_RAFT_RESULT_MALFORMED:
-    'The machine’s apply returned a result that is not plain data. The command was applied: do not repeat it. Make apply synchronous, and return plain data.',
+    'The machine’s apply returned a result that cannot be stored. The command was applied: do not repeat it. Make apply synchronous, and return a value that a message can carry, without refs.',
   TROUPE_RAFT_INVALID_CHANGE:
     'The membership change is not valid for the current configuration. The message gives the reason. Check handle.status().',
   TROUPE_RAFT_CHANGE_IN_PROGRESS:

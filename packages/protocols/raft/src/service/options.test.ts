@@ -59,17 +59,14 @@ describe('a handle', () => {
     expect(() => handle.watch(undefined as never)).toThrow('a function');
   });
 
-  it('reports which part of a command is not plain data', async () => {
+  it('reports which part of a command cannot be stored', async () => {
     await using handle = await startLed(system, { machine: Store, nodes: { a: 'main' }, storage: 'memory' });
-    const ring: { next?: object } = {};
-    ring.next = ring;
     let deep: unknown = 0;
     for (let level = 0; level < 1_000; level++) deep = [deep];
     const wrong: [unknown, string][] = [
-      [{ due: [1, new Date()] }, 'contains an instance of class Date at command.value.due[1]'],
-      [new Map([['then', () => 1]]), 'contains a function at command.value[then]'],
-      [ring, 'contains a cycle at command.value.next'],
-      [deep, 'contains too many levels at command.value[0]'],
+      [{ due: [1, new WeakSet()] }, 'at command.value.due[1]'],
+      [{ run: () => 1 }, 'at command.value.run, got a function'],
+      [deep, 'at command.value[0]'],
     ];
     for (const [value, message] of wrong) await expect(handle.propose(put(value))).rejects.toThrow(message);
   });

@@ -44,13 +44,13 @@ export class PartWriter {
 
   /** Writes the value and returns true if it is short and fits in the current part. */
   private isShort(value: unknown): boolean {
+    // Fail early, because the encoder scans a whole array before it writes any of it.
+    if (Array.isArray(value) && value.length > this.shortBytes) return false;
     return this.fits(value, this.at + this.shortBytes);
   }
 
   /** Writes the value and returns true if all of it fits below `limit`. */
   private fits(value: unknown, limit: number): boolean {
-    // Fail early, because the encoder scans a whole array before it writes any of it.
-    if (Array.isArray(value) && value.length > limit - this.at) return false;
     this.encoder.out.bind(this.bytes, limit);
     const end = this.encoder.writeWhole(value, this.at);
     this.encoder.out.bind(this.bytes, this.bytes.length);

@@ -170,7 +170,9 @@ function lock(locks: Map<string, number>, { reads, writes }: StorePart, change: 
 
 /** The version of a missing key changes when it is deleted, so validation notices a key that existed in between. */
 function read({ inner: store, deletions }: StoreState, key: string): Versioned {
-  const { entry } = inner.query(store, { kind: 'get', key }) as Extract<KeyValueAnswer, { kind: 'entry' }>;
+  // The client decodes the value.
+  const query = { kind: 'get', key, keepsEncoded: true } as const;
+  const { entry } = inner.query(store, query) as Extract<KeyValueAnswer, { kind: 'entry' }>;
   if (entry !== null) return { value: entry.value, version: entry.revision };
   return { value: undefined, version: 0 - (deletions[hashOf(key) % DELETION_BUCKETS] as number) };
 }

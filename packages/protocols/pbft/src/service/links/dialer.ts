@@ -45,7 +45,8 @@ export class Dialer {
   rejection: string | undefined;
   /** Resolves when the first attempt has succeeded or failed. */
   readonly attempted: Promise<void>;
-  onConnected: (() => void) | undefined;
+  /** The listeners that are called for each connection. */
+  readonly onConnected: Set<() => void> = new Set();
   readonly #host: ClientHost;
   readonly #transport: Transport;
   readonly #peer: Peer;
@@ -144,7 +145,7 @@ export class Dialer {
     this.problem = undefined;
     this.#hasLoggedRejection = false;
     this.#firstAttempt.resolve();
-    this.onConnected?.();
+    for (const listener of this.onConnected) listener();
   }
 
   #onReply({ kind, id, body }: LinkFrame): void {

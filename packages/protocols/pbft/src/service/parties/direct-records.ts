@@ -6,14 +6,13 @@ import type { Dialer } from '../links/dialer.ts';
 const MACHINE_LENGTH_MAX = 1_000;
 
 export function reportChannel(dialers: ReadonlyMap<NodeId, Dialer>): ReportChannel {
-  const onConnected = (listener?: () => void): void => {
-    for (const dialer of dialers.values()) dialer.onConnected = listener;
-  };
   return {
     forgetProcesses() {},
     watch(onAppeared) {
-      onConnected(onAppeared);
-      return () => onConnected();
+      for (const { onConnected } of dialers.values()) onConnected.add(onAppeared);
+      return () => {
+        for (const { onConnected } of dialers.values()) onConnected.delete(onAppeared);
+      };
     },
     async exchange(record, timeout, listener) {
       const answers = [...dialers].map(async ([id, dialer]) => {

@@ -63,7 +63,7 @@ export async function startParty<Command, Query, Result, Answer>(
       if (server?.listening) server.close();
     });
     const server = await reserving;
-    await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
+    const releases = await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
     await spawnProxies(lifetime, dialers);
     const plan: ReplicasPlan = {
       name,
@@ -88,7 +88,14 @@ export async function startParty<Command, Query, Result, Answer>(
     lifetime.defer(() => acceptor.close());
     const endpoints = party.endpoints().set(self, replica);
     superviseReplicas(lifetime, plan, endpoints);
-    const handle = new PbftHandle(machine, { ...settings, lifetime, replicas: endpoints, events, isDirect: true });
+    const handle = new PbftHandle(machine, {
+      ...settings,
+      lifetime,
+      replicas: endpoints,
+      events,
+      isDirect: true,
+      releases,
+    });
     monitorGroup(lifetime, handle, { isClustered: true, self, storage, group });
     await handle.groupVersions.start([self], true);
     return handle;

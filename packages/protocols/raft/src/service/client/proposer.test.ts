@@ -130,11 +130,13 @@ describe('the proposals of a handle', () => {
     await close(proposer);
   });
 
-  it('that would take exponential time to copy are rejected as too large', async () => {
-    const { proposer } = cluster();
+  it('with very many paths arrive with their shared objects', async () => {
+    const { world, proposer } = cluster();
     let command: unknown = 1;
     for (let level = 0; level < 100; level++) command = [command, command];
-    await expect(proposer.propose(command)).rejects.toMatchObject({ code: 'TROUPE_RAFT_COMMAND_TOO_LARGE' });
+    await proposer.propose(command);
+    const [one, other] = world.applied[0] as unknown[];
+    expect(Array.isArray(one) && one === other).toBe(true);
     await close(proposer);
   });
 
