@@ -3,7 +3,7 @@ import { Door } from './fixtures/door.ts';
 import { Abandoning } from './fixtures/relative.ts';
 import { Impatient, Overdue, Tardy } from './fixtures/tardy.ts';
 import { Caller, type CallerRef, Worker } from './fixtures/worker.ts';
-import { onEveryHost } from './hosts.ts';
+import { BRIEF, discard, onEveryHost } from './hosts.ts';
 
 onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
   describe('a timeout', () => {
@@ -12,13 +12,13 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       let asked = 0;
       // Retry, because the timeout does not wait for the description if the other node is busy.
       await stage.until(async () => {
-        const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
+        const worker = await stage.system.spawn(Worker, undefined, { node: stage.there, ...BRIEF });
         worker.tell.nap(60_000);
         worker.tell.add(1);
         worker.tell.add(1);
         const error = await worker.ask.sum(undefined, { timeout: 50 }).catch((thrown: unknown) => thrown as Error);
         asked++;
-        await stage.system.stop(worker);
+        await discard(stage.system, worker);
         expect(error).toMatchObject({ code: 'TROUPE_ASK_TIMEOUT', data: { kind: 'sum' } });
         expect(error).toMatchObject({
           message: expect.stringMatching(/'sum' to .*: 3 messages are queued in its mailbox, and a handler is running/),

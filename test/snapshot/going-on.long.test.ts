@@ -4,6 +4,7 @@ import { createSystem, type RefOf, type System, type SystemSnapshot } from 'trou
 import { RandomChooser, runActors } from 'troupe/sim';
 import { decodeSnapshot, encodeSnapshot, relocateSnapshot } from 'troupe/snapshot';
 import { describe, expect, it } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import { until } from '../until.ts';
 import { Keeper, Newest, news, Resumer } from './fixtures/keeper.ts';
 import { endingFrom } from './fixtures/simulated-end.ts';
@@ -15,7 +16,7 @@ const stored = (snapshot: SystemSnapshot): SystemSnapshot =>
   decodeSnapshot(encodeSnapshot(snapshot, { allowSuspended: true }));
 
 async function snapshotAfter(nodes: number, program: (system: System) => Promise<unknown>): Promise<SystemSnapshot> {
-  await using system = await createSystem({ nodes, logLevel: 'fatal' });
+  await using system = withLeftovers(await createSystem({ nodes, logLevel: 'fatal' }));
   await program(system);
   return stored(await system.snapshot());
 }
@@ -92,7 +93,7 @@ describe('a restored system', () => {
       // The node can read the marker only between two messages.
       await new Promise((resolve) => setTimeout(resolve, 5));
     });
-    await using system = await createSystem({ nodes: 1, restore: snapshot });
+    await using system = withLeftovers(await createSystem({ nodes: 1, restore: snapshot }));
     const a = await named(system, 'a');
     await until(async () => (await a.ask.items()).length >= 3);
     expect((await a.ask.items()).filter((item) => item !== 'aside')).toEqual(['one', 'two', 'three']);

@@ -4,6 +4,7 @@ import { createSystem, defineActor, type RefOf, type System } from 'troupe';
 import { hybridLogicalClock, lamportClock, matrixClock, vectorClock } from 'troupe/clocks';
 import { messagesNotBegun, type SystemSnapshot } from 'troupe/snapshot';
 import { describe, expect, it } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import { bank, settle, TOTAL } from './bank.ts';
 import { Dated } from './fixtures/dated.ts';
 import { totalOf } from './money.ts';
@@ -69,13 +70,13 @@ for (const [host, nodes] of [
   describe(`a system restored from a snapshot, ${host}`, () => {
     it('keeps running and conserves its money', { tags: 'full' }, async () => {
       const taken = await (async () => {
-        await using system = await createSystem({ nodes });
+        await using system = withLeftovers(await createSystem({ nodes }));
         return await busy(system);
       })();
       for (const snapshot of taken) {
         expect(totalOf(snapshot)).toBe(TOTAL);
         expect([...messagesNotBegun(snapshot)].length).toBeGreaterThan(0);
-        await using system = await createSystem({ nodes, restore: snapshot });
+        await using system = withLeftovers(await createSystem({ nodes, restore: snapshot }));
         const branches = await Promise.all(
           snapshot.actors.flatMap(({ name }) => (name === undefined ? [] : [system.whereis(name)])),
         );

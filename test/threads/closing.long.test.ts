@@ -3,6 +3,7 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { Ref, System } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import {
   Drummer,
   type FloodBooks,
@@ -33,6 +34,7 @@ async function flooded(act: (system: System, exit: Exit) => Promise<void>) {
   const { system } = await running({
     nodes: [{ name: 'n1' }, { name: 'n2', redeliver: 'unbegun' }, { name: 'n3', redeliver: 'begun' }],
   });
+  withLeftovers(system);
   const sinks: Ref<FloodProtocol>[] = [];
   for (const node of ['n1', 'n2', 'n3', 'main'])
     sinks.push(

@@ -6,6 +6,7 @@ import { type Counters, move, type NodeOptions } from 'troupe';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { Knot, type KnotRef } from '../actors/fixtures/knot.ts';
 import { testDirectory } from '../directories.ts';
+import { withLeftovers } from '../leftovers.ts';
 import { until } from '../until.ts';
 import { Counter, Journal, Writer } from './fixtures/journal.ts';
 import { type Running, running, settled } from './running.ts';
@@ -262,6 +263,7 @@ describe('with redeliver: begun', () => {
         await up;
       }
       await until(() => lines().length === 5);
+      withLeftovers(run.system);
       expect(sum(run, 'deadQuarantined')).toBe(0);
     },
   );
@@ -269,6 +271,7 @@ describe('with redeliver: begun', () => {
   it('a message whose handler had started but not finished is handled again', async () => {
     const { run, journal } = await start('begun');
     await using _ = run;
+    withLeftovers(run.system);
     journal.tell.noteAndWait({ n: 1 });
     journal.tell.note({ n: 2 });
     await until(() => lines().length === 1);
@@ -283,6 +286,7 @@ describe('with redeliver: begun', () => {
     const { run } = await start('begun');
     await using _ = run;
     const counter = await run.system.spawn(Counter, undefined, { node: 'n1' });
+    withLeftovers(run.system);
     counter.tell.stashAll();
     const padding = 'x'.repeat(500);
     for (let n = 1; n <= 2_000; n++) {

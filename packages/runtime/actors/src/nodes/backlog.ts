@@ -154,7 +154,7 @@ export class Backlog {
     const frame = { type, kind, target, sender, correlation, deadline, payload: copy, extra, bytes };
     if (!this.setAside(frame)) this.enqueue(frame);
     this.countSort(frame, 1);
-    this.count(1);
+    this.count(Number(isMessage(frame)));
   }
 
   /** Calls `resume` once, when `hasRoom(target)` has become true. */
@@ -207,6 +207,7 @@ export class Backlog {
   drain(send: (frame: WaitingFrame) => boolean): boolean {
     const { frames } = this;
     let done = 0;
+    let messages = 0;
     for (const frame of frames) {
       try {
         if (!send(frame)) break;
@@ -221,9 +222,10 @@ export class Backlog {
       this.countSort(frame, -1);
       this.bytes -= frame.bytes;
       done++;
+      if (isMessage(frame)) messages++;
     }
     frames.splice(0, done);
-    this.count(-done);
+    this.count(-messages);
     if (frames.length > 0) return false;
     this.wake();
     return true;
@@ -236,7 +238,7 @@ export class Backlog {
     this.paused = undefined;
     this.queued = { replies: 0, signals: 0 };
     this.bytes = 0;
-    this.count(-frames.length);
+    this.count(-frames.filter(isMessage).length);
     for (const frame of frames) this.undelivered(frame);
     this.wake();
   }
@@ -319,11 +321,14 @@ export class Backlog {
     if (sort !== 'messages') this.queued[sort] += frames;
   }
 
-  private count(frames: number): void {
+  private count(messages: number): void {
     this.isEmpty = this.frames.length === 0;
-    if (this.isData) (this.kernel.stats[Stat.Waiting] as number) += frames;
+    if (this.isData) (this.kernel.stats[Stat.Waiting] as number) += messages;
   }
 }
+
+/** On the data lane, a frame without a target is a control message. */
+const isMessage = ({ target }: FrameHead): boolean => target !== NO_ACTOR;
 
 /** Tells, asks and published payloads are messages. They have no limit here, because their senders are slowed down. */
 function sortOf(type: FrameType, kind: number): 'messages' | 'replies' | 'signals' {

@@ -2,7 +2,14 @@
 export { ASLEEP, createDoorbellMemory, Doorbell, VACANT } from './doorbell.ts';
 export { FlushQueue } from './flush-queue.ts';
 export { type FrameSink, FULL, HELD, LEAVE, SENT, TAKEN, type Verdict } from './frame.ts';
-export { createRingMemory, RING_BYTES_DEFAULT, type RingMemory, readLedger, writeOff } from './memory.ts';
+export {
+  createRingMemory,
+  frameExcluder,
+  RING_BYTES_DEFAULT,
+  type RingMemory,
+  readLedger,
+  writeOff,
+} from './memory.ts';
 export { PortReceiver, PortSender } from './out-of-band.ts';
 export { Pump } from './pump.ts';
 export { RingReader } from './reader.ts';

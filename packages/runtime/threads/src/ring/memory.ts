@@ -67,6 +67,8 @@ export const WRITTEN_FRAMES = 7 * LINE_WORDS;
 /** The reader's counts of frames consumed and, in a redelivering ring, of frames before the head. */
 export const CONSUMED_FRAMES = 5 * LINE_WORDS;
 export const FREED_FRAMES = 5 * LINE_WORDS + 1;
+/** Each end's count of the frames that it has excluded. See `frameExcluder`. */
+const EXCLUDED = { written: WRITTEN_FRAMES + 1, read: CONSUMED_FRAMES + 2 } as const;
 /** The active half of the spill area, 0 or 1. The next two words hold the bytes used in each half. */
 export const SPILL_HALF = 6 * LINE_WORDS;
 const CONTROL_WORDS = 8 * LINE_WORDS;
@@ -94,6 +96,8 @@ interface RingLedger {
   readonly unpublished: number;
   /** Frames that were written but not read, including unpublished ones. */
   readonly unread: number;
+  /** The unread frames without those that were excluded. */
+  readonly messages: number;
 }
 
 /** Reads the frame counts. They are exact only once at least one end has stopped using the ring. */
@@ -104,9 +108,27 @@ export function readLedger(memory: RingMemory): RingLedger {
   // Either end could have corrupted these words, so clamp the result to what the ring can hold.
   const most = memory.data.byteLength / SHORT_HEADER_BYTES;
   const between = (later: number, earlier: number): number => Math.min(Math.max(0, (later - earlier) | 0), most);
+  const unread = between(written, control[CONSUMED_FRAMES]!);
   return {
     unpublished: between(written, control[PUBLISHED_FRAMES]!),
-    unread: between(written, control[CONSUMED_FRAMES]!),
+    unread,
+    messages: between(unread, between(control[EXCLUDED.written]!, control[EXCLUDED.read]!)),
+  };
+}
+
+/**
+ * Returns a function that one end calls for each frame that is no message, and so is not counted if it is lost. A
+ * reader passes the frame's position, because a restarted one meets some frames again.
+ */
+export function frameExcluder(memory: RingMemory, end: keyof typeof EXCLUDED): (position?: number) => void {
+  const words = new Int32Array(memory.control, EXCLUDED[end] * Int32Array.BYTES_PER_ELEMENT, 2);
+  const size = memory.data.byteLength;
+  return (position) => {
+    if (position !== undefined) {
+      if (words[0] !== 0 && (words[1]! - position) >>> 0 < size) return;
+      words[1] = position;
+    }
+    words[0]!++;
   };
 }
 
@@ -117,10 +139,11 @@ export function readLedger(memory: RingMemory): RingLedger {
  * @returns The number of frames lost.
  */
 export function writeOff(memory: RingMemory): number {
-  const { unread } = readLedger(memory);
+  const { messages } = readLedger(memory);
   const control = new Int32Array(memory.control);
   control[WRITTEN_FRAMES] = control[CONSUMED_FRAMES]!;
-  return unread;
+  control[EXCLUDED.written] = control[EXCLUDED.read]!;
+  return messages;
 }
 
 /** Returns the maximum size of one frame within a ring. */

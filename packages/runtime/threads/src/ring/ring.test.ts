@@ -319,9 +319,9 @@ describe('a ring', () => {
     const { memory, writer, reader, sink } = ends(4096, { batchFrames: 4 });
     for (let i = 0; i < 10; i++) tell(writer, i);
     expect(reader.drain(3, sink)).toBe(3);
-    expect(readLedger(memory)).toEqual({ unpublished: 2, unread: 7 });
+    expect(readLedger(memory)).toMatchObject({ unpublished: 2, unread: 7 });
     expect(reader.drain(100, sink)).toBe(5);
-    expect(readLedger(memory)).toEqual({ unpublished: 2, unread: 2 });
+    expect(readLedger(memory)).toMatchObject({ unpublished: 2, unread: 2 });
   });
 
   it('rejects invalid memory and out-of-range options', () => {

@@ -111,7 +111,7 @@ it.each([1024, 16_384, 1 << 20])(
     await bench?.send(count);
     expect(await counted).toBe('counted');
     expect([...progress]).toEqual([count, 0]);
-    expect(readLedger(ends.toPeer)).toEqual({ unpublished: 0, unread: 0 });
+    expect(readLedger(ends.toPeer)).toMatchObject({ unpublished: 0, unread: 0 });
   },
 );
 

@@ -5,6 +5,7 @@ import { Decoder } from '@troupe/codec';
 import {
   type Doorbell,
   type FrameSink,
+  frameExcluder,
   HELD,
   LEAVE,
   PortReceiver,
@@ -33,6 +34,7 @@ export class InboundLane {
   isWriterDead = false;
   /** Whether the frame that was left in the ring may have been decoded before its target's module was imported. */
   private isEarly = false;
+  private exclude: ((position?: number) => void) | undefined = undefined;
   private held = 0;
   private onNoneHeld: (() => void) | undefined = undefined;
 
@@ -57,17 +59,18 @@ export class InboundLane {
     if (made.memory.spill === undefined && made.survives === undefined) {
       this.reader = new RingReader(made.memory, decoder, options);
       this.sink = this.plainSink();
-      return;
+    } else {
+      const reader = new RedeliveringReader(made.memory, decoder, options);
+      this.reader = reader;
+      this.sink = this.holdingSink(reader, redelivery);
+      if (made.survives !== undefined) reader.recover(blamesWaiting);
     }
-    const reader = new RedeliveringReader(made.memory, decoder, options);
-    this.reader = reader;
-    this.sink = this.holdingSink(reader, redelivery);
-    if (made.survives !== undefined) reader.recover(blamesWaiting);
+    if (made.lane === DATA) this.exclude = frameExcluder(made.memory, 'read');
   }
 
   /** The number of messages written but not read. */
   get unread(): number {
-    return this.made.lane === DATA ? readLedger(this.made.memory).unread : 0;
+    return this.made.lane === DATA ? readLedger(this.made.memory).messages : 0;
   }
 
   /** Called after reading all that a dead writer published. @returns the number of messages it never published. */
@@ -101,7 +104,7 @@ export class InboundLane {
         (this.isWriterDead && type === FrameType.Ask) ||
         kernel.arrivals.receive(node, type, kind, target, sender, correlation, deadline, payload, extra) ===
           Verdict.Taken
-          ? TAKEN
+          ? this.taken(target)
           : beyond(type, kind, target, sender, correlation, deadline, payload, extra, at),
       renew: this.renew,
       refused: this.refused,
@@ -131,7 +134,7 @@ export class InboundLane {
         position = at;
         const verdict = kernel.arrivals.receiveHeld(node, kind, target, sender, payload, hold, extra);
         if (verdict === Verdict.Held) return HELD;
-        if (verdict === Verdict.Taken) return TAKEN;
+        if (verdict === Verdict.Taken) return this.taken(target, at);
         return this.beyond(target, () => kernel.arrivals.receiveHeld(node, kind, target, sender, payload, hold, extra));
       },
       renew: this.renew,
@@ -152,11 +155,17 @@ export class InboundLane {
   private beyond(target: number, offer: () => Verdict): RingVerdict {
     const { arrivals } = this.kernel;
     const verdict = arrivals.beyond(this.reader.offeredBytes, offer);
-    if (verdict === Verdict.Taken) return TAKEN;
+    if (verdict === Verdict.Taken) return this.taken(target);
     if (verdict === Verdict.Held) return HELD;
     this.isEarly = this.kernel.recovery.expects(target);
     arrivals.whenRoom(this.node, target, () => this.onResume());
     return LEAVE;
+  }
+
+  /** A frame without a target is a control message. */
+  private taken(target: number, position?: number): RingVerdict {
+    if (target === 0) this.exclude?.(position);
+    return TAKEN;
   }
 
   private readonly renew = (payload: unknown): unknown => {
@@ -165,8 +174,10 @@ export class InboundLane {
     return this.kernel.recovery.withClasses(payload);
   };
 
-  private readonly refused: FrameSink['refused'] = (reason, type, kind, target, _sender, correlation, error) =>
+  private readonly refused: FrameSink['refused'] = (reason, type, kind, target, _sender, correlation, error) => {
+    this.taken(target);
     this.kernel.arrivals.refused(this.node, type, kind, target, correlation, reason, error);
+  };
 
   /** @internal */
   count(held: 1 | -1): void {

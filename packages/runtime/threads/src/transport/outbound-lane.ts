@@ -13,6 +13,7 @@ import {
   createRingMemory,
   type Doorbell,
   type FlushQueue,
+  frameExcluder,
   PortSender,
   type Pump,
   type RingMemory,
@@ -67,6 +68,7 @@ export class OutboundLane {
   declare private life: number;
   private id = '';
   declare readonly backlog: Backlog;
+  private exclude: (() => void) | undefined = undefined;
   private isClosed = false;
 
   constructor(setup: LaneSetup, node: number, lane: Lane, redelivers: boolean, port: MessagePort, life: number) {
@@ -96,7 +98,8 @@ export class OutboundLane {
   ): boolean {
     if (this.backlog.hasRoom(target)) {
       const writer = this.writer ?? this.open();
-      if (writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT) return true;
+      if (writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT)
+        return this.onWritten(target);
       this.setup.pump.awaitRoom(writer, this.drain);
     }
     this.backlog.add(type, kind, target, sender, correlation, deadline, payload, extra);
@@ -139,7 +142,7 @@ export class OutboundLane {
    */
   close(): number {
     this.isClosed = true;
-    const unread = this.memory === undefined || this.lane !== DATA ? 0 : readLedger(this.memory).unread;
+    const unread = this.memory === undefined || this.lane !== DATA ? 0 : readLedger(this.memory).messages;
     this.release();
     this.backlog.giveBack();
     if (this.id !== '') this.setup.reports?.settled(this.id);
@@ -167,9 +170,16 @@ export class OutboundLane {
     this.outOfBand?.close();
   }
 
+  /** A frame without a target is a control message. */
+  private onWritten(target: number): true {
+    if (target === 0) this.exclude?.();
+    return true;
+  }
+
   private open(): RingWriter {
     const { kernel, doorbell, flushes, ringBytes } = this.setup;
     this.memory = createRingMemory(ringBytes(), { redelivers: this.redelivers });
+    if (this.lane === DATA) this.exclude = frameExcluder(this.memory, 'written');
     this.id = this.setup.nextRingId();
     const theirs = this.makeOutOfBand();
     const encoder = new Encoder({
@@ -212,7 +222,8 @@ export class OutboundLane {
     const writer = this.writer ?? this.open();
     const hasGone = this.backlog.drain(
       ({ type, kind, target, sender, correlation, deadline, payload, extra }) =>
-        writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT,
+        writer.write(type, kind, target, sender, correlation, deadline, payload, extra) === SENT &&
+        this.onWritten(target),
     );
     if (!hasGone) this.setup.pump.awaitRoom(writer, this.drain);
   };

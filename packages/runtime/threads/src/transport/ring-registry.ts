@@ -81,7 +81,7 @@ export class RingRegistry {
       if (ring.from === node) ring.isWriterDead = true;
       if (!this.isOrphaned(ring) || redelivers(ring)) continue;
       this.rings.delete(ring.id);
-      lost += readLedger(ring.memory).unread;
+      lost += readLedger(ring.memory).messages;
     }
     return lost;
   }

@@ -166,8 +166,9 @@ export class Lane {
 
   /** Removes the last `count` frames, which the writer had not published when it died. */
   unpublish(count: number): void {
-    this.unpublished = count;
-    for (const { bytes, arrival } of this.frames.splice(-count)) {
+    const frames = this.frames.splice(-count);
+    this.unpublished = frames.filter(isMessage).length;
+    for (const { bytes, arrival } of frames) {
       this.weigh(bytes, -1);
       arrival.isCancelled = true;
     }
@@ -188,7 +189,7 @@ export class Lane {
 
   /** Empties the lane. @returns the number of lost messages, or 0 for a reply lane or a repeated call. */
   settle(): number {
-    const lost = this.kind === DATA && !this.isSettled ? this.unread + this.unpublished : 0;
+    const lost = this.kind === DATA && !this.isSettled ? this.frames.filter(isMessage).length + this.unpublished : 0;
     this.isSettled = true;
     this.frames.length = 0;
     return lost;
@@ -352,3 +353,6 @@ function isPlainPrimitive(value: unknown): boolean {
   const type = typeof value;
   return type === 'number' || type === 'string' || type === 'boolean' || value === undefined || value === null;
 }
+
+/** A frame of the data lane that has no target is a control message. */
+const isMessage = ({ target }: Frame): boolean => target !== 0;
