@@ -67,6 +67,7 @@ export {
   type Model,
   type ModelProperties,
   NO_BROKER_FAULTS,
+  NO_FAULTS,
   type NodeView,
   type Observer,
   type Occasion,

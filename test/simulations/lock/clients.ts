@@ -200,7 +200,7 @@ class Client {
         },
       };
     }
-    const connection = new Connection(process as ClientWorld<Raft>);
+    const connection = new Connection(process as unknown as ClientWorld<Raft>);
     const proposer = connection.proposer({ commandBytesMax: 1 << 10, sessionLifetime: SESSION_TICKS });
     return {
       execute: (command, done) =>

@@ -12,7 +12,9 @@ import type { ClientWorld } from '@troupe/sim';
 export const DRIFT_PER_MILLION = 4_000;
 const OUTAGE_TICKS_MAX = 300;
 
-export class Process implements ClientWorld<AnyShape> {
+export class Process
+  implements Pick<ClientWorld<AnyShape>, 'nodes' | 'now' | 'isUp' | 'after' | 'request' | 'completed' | 'choose'>
+{
   readonly nodes: readonly NodeId[];
   readonly scheduler: LockScheduler;
   /** In true time. */

@@ -12,6 +12,7 @@ export default defineSimulation<SingleDecreePaxos<NodeId>, Set<NodeId>>({
   nodes: [3, 5],
   options: (self, nodes, draw) => ({ self, nodes, phase2Quorum: 2 + draw('phase 2 quorum', nodes.length - 1) }),
   faults: {
+    links: { outageMax: 300 as Ticks },
     processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true },
     disks: { delayMax: 20 as Ticks, failurePerMille: 50 },
   },

@@ -33,6 +33,7 @@ export default defineSimulation<MultiPaxos, PaxosObserved>({
   options,
   machine: () => machineOf(memberMachine(appender, {})),
   faults: {
+    links: { outageMax: 600 as Ticks },
     processes: { crashes: (nodes) => nodes, staysDown: () => 1, crashesInWrites: true },
     disks: { delayMax: 10 as Ticks, failurePerMille: 50, full: true },
   },

@@ -15,7 +15,7 @@ type Nodes = readonly NodeView<AnyShape>[];
 export function describeWaits(nested: readonly NestedCore[], nodes: Nodes, selects = (_task: Task) => true): string {
   const lines = new Set<string>();
   for (const { program, path, stateIn } of nested)
-    for (const node of nodes.filter(({ isUp }) => isUp && program !== undefined)) {
+    for (const node of nodes.filter(({ isUp, isByzantine }) => isUp && !isByzantine && program !== undefined)) {
       const state: MemberState = stateIn(node.state);
       const part = path.length === 0 ? '' : ` of ${path.join('.')}`;
       for (const task of state.tasks.values().filter(selects))
@@ -25,6 +25,14 @@ export function describeWaits(nested: readonly NestedCore[], nodes: Nodes, selec
   // A call that waits for other members is usually the effect, and a condition the cause.
   const sorted = [...lines].sort((a, b) => Number(b.includes(' waits until ')) - Number(a.includes(' waits until ')));
   return sorted.slice(0, LINES_MAX).join('') + (lines.size > LINES_MAX ? `\n… and ${lines.size - LINES_MAX} more` : '');
+}
+
+/** Returns whether a generator in `start` or `upon` has yet to end. */
+export function hasWaits(nested: readonly NestedCore[], nodes: Nodes): boolean {
+  const waitsAt = (state: MemberState): boolean => state.tasks.values().some(({ cause }) => cause !== undefined);
+  return nested.some(
+    ({ program, stateIn }) => program && nodes.some(({ isUp, state }) => isUp && waitsAt(stateIn(state))),
+  );
 }
 
 function limitOf({ wait: { timeout, members } }: Round): string {

@@ -1,6 +1,6 @@
 /** Helpers for the tests of simulations. */
 import type { CoreShape } from '@troupe/protocol';
-import { coreRunnable, RandomChooser, type Simulation } from './index.ts';
+import { coreRunnable, RandomChooser, type Simulation, type SomeFaults } from './index.ts';
 
 /**
  * Returns the first failing seed and the property it violates. Runs on this thread, without shrinking. Starts at seed
@@ -18,4 +18,10 @@ export async function firstViolation<S extends CoreShape, O>(
     if (violation !== undefined) return { seed, property: violation.property };
   }
   return undefined;
+}
+
+/** Returns the simulation without outages, for recorded seeds that should not change whenever outages are tuned. */
+export function withoutOutages<T extends { readonly faults?: SomeFaults }>(simulation: T): T {
+  const { faults } = simulation;
+  return { ...simulation, faults: { ...faults, links: { ...faults?.links, outageMax: undefined } } };
 }

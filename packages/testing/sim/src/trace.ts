@@ -99,6 +99,12 @@ export class Tracer {
     return id;
   }
 
+  /** Marks a message as lost after it was sent. */
+  lose(id: number): void {
+    const { sent = [] } = this.#events.findLast(({ sent: [first] }) => first !== undefined && first.id <= id) ?? {};
+    for (const [at, send] of sent.entries()) if (send.id === id) sent[at] = { ...send, fate: 'lost' };
+  }
+
   tell(text: string): void {
     this.#events.at(-1)?.told.push(text);
   }

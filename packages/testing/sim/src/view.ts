@@ -11,6 +11,8 @@ export interface NodeView<S extends CoreShape> {
    * Whether the node is a correct process: it has not crashed or omitted messages in this run, and is not Byzantine.
    */
   readonly isCorrect: boolean;
+  /** Whether `byzantine` applies to the node in this run. */
+  readonly isByzantine?: boolean;
   /**
    * Counts the node's events, including starts and crashes. If it is unchanged, so is everything else about the node
    * except its clock. Always 0 in the explorer.

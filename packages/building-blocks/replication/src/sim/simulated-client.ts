@@ -6,7 +6,7 @@ import type { ClientWorld } from '@troupe/sim';
 import type { Proposer } from '../client/proposer.ts';
 
 /** Returns a scheduler that runs on the simulation's clock and choices. */
-export function schedulerOf<S extends CoreShape>(world: ClientWorld<S>): Scheduler {
+export function schedulerOf<S extends CoreShape>(world: Pick<ClientWorld<S>, 'now' | 'choose' | 'after'>): Scheduler {
   return {
     now: () => world.now,
     after(delay, fire) {

@@ -1,4 +1,5 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { withoutOutages } from '@troupe/sim/testing';
 import { injectBug, loadSimulation } from '@troupe/simulations';
 import { repetitions } from '@troupe/test/repetitions';
 import { describe, expect, it } from 'vitest';
@@ -15,7 +16,7 @@ const SET = 'a set keeps every element that no delete has seen';
 const ORDER = 'a write wins over every write that was acknowledged before it began';
 
 /**
- * These seeds have the real thresholds. To find a new one, turn `variesThresholds` off and run
+ * These seeds have the real thresholds and no outages. To find a new one, turn `variesThresholds` and `outageMax` off and run
  * `troupe sim dht --bug ID --seeds 2000 --strategy random`.
  */
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string]>> = {
@@ -54,7 +55,7 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
 
   it.each(bugs)('finds $id: $what', async ({ id }) => {
     const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
-    const { violation } = await coreRunnable({ ...injectBug(loaded, id), variesThresholds: false }).run(
+    const { violation } = await coreRunnable({ ...withoutOutages(injectBug(loaded, id)), variesThresholds: false }).run(
       new RandomChooser(seed),
     );
     expect(violation?.property).toBe(property);

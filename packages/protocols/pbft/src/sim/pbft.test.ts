@@ -1,4 +1,5 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
+import { withoutOutages } from '@troupe/sim/testing';
 import type { AnySimulation } from '@troupe/simulations';
 import { injectBug, loadSimulation } from '@troupe/simulations';
 import { describe, expect, it } from 'vitest';
@@ -10,7 +11,7 @@ const ENDLESS_VIEW_CHANGES = 'view changes stop after the faults end';
 const FALSE_ACCUSATION = 'only Byzantine replicas are accused';
 const NO_PROGRESS = 'every call completes, and the correct replicas converge';
 
-/** A seed that finds each bug with the real thresholds, and the property that it violates. */
+/** A seed that finds each bug with the real thresholds and without outages, and the property that it violates. */
 const FOUND: readonly [bug: string, seed: number, property: string][] = [
   ['pbft-1', 57, DISAGREEMENT],
   ['pbft-2', 51, DISAGREEMENT],
@@ -34,8 +35,8 @@ const FOUND: readonly [bug: string, seed: number, property: string][] = [
 ];
 
 async function violatedProperty(simulation: AnySimulation, seed: number): Promise<string | undefined> {
-  return (await coreRunnable({ ...simulation, variesThresholds: false }).run(new RandomChooser(seed))).violation
-    ?.property;
+  return (await coreRunnable({ ...withoutOutages(simulation), variesThresholds: false }).run(new RandomChooser(seed)))
+    .violation?.property;
 }
 
 describe('the PBFT simulation', () => {

@@ -3,6 +3,7 @@
  * The Byzantine replicas keep misbehaving after the other faults end.
  */
 
+import type { Ticks } from '@troupe/protocol';
 import { defineSimulation, type Properties, type View } from '@troupe/sim';
 import { windowMax, windowStart } from '../core/state.ts';
 import { SAFETY_TICKS, startClients } from './clients.ts';
@@ -44,6 +45,7 @@ export default defineSimulation<SimulatedPbft, PbftObserved>({
   machine: simulatedMachine,
   // A replica that recovers from its disk is not faulty, so all may be down at once. The `silent` behaviour covers permanent crashes.
   faults: {
+    links: { outageMax: 600 as Ticks },
     processes: { crashes: (nodes) => nodes, staysDown: () => 0, crashesInWrites: true },
     disks: { failurePerMille: 50, full: true },
   },

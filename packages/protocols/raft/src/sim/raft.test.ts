@@ -1,5 +1,5 @@
 import { coreRunnable, RandomChooser } from '@troupe/sim';
-import { firstViolation } from '@troupe/sim/testing';
+import { firstViolation, withoutOutages } from '@troupe/sim/testing';
 import type { AnySimulation } from '@troupe/simulations';
 import { injectBug, type LoadedSimulation, loadSimulation, mustBeReplayable } from '@troupe/simulations';
 import { describe, expect, it } from 'vitest';
@@ -9,7 +9,7 @@ import { bugs } from './raft.bug.ts';
 
 const loaded: LoadedSimulation = await loadSimulation('raft');
 
-/** For each bug, the first seed that finds it and the property that it breaks. */
+/** For each bug, the first seed that finds it without outages, and the property that it breaks. */
 const FOUND_BY: Readonly<Record<string, readonly [seed: number, property: string]>> = {
   'raft-1': [1, 'commits are of the term of their leader'],
   'raft-2': [2, 'what counts is on disk'],
@@ -43,7 +43,7 @@ describe('Raft, simulated', () => {
 
   it.each(bugs)('finds $id: $what', { timeout: 60_000 }, async ({ id }) => {
     const [seed = 0, property] = FOUND_BY[id] ?? [];
-    const { violation } = await coreRunnable(injectBug(loaded, id)).run(new RandomChooser(seed));
+    const { violation } = await coreRunnable(withoutOutages(injectBug(loaded, id))).run(new RandomChooser(seed));
     expect(violation?.property).toBe(property);
   });
 

@@ -63,7 +63,7 @@ export default defineSimulation<Raft, RaftObserved>({
   machine,
   // All members may be down together, because their promises are on disk. One may stay down after the faults end.
   faults: {
-    links: { delayMax: 40 as Ticks },
+    links: { delayMax: 40 as Ticks, outageMax: 600 as Ticks },
     processes: { crashes: (nodes) => nodes, staysDown: () => 1, crashesInWrites: true },
     disks: { delayMax: 10 as Ticks, failurePerMille: 50, full: true },
     clocks: { driftPerMillion: DRIFT_PER_MILLION },

@@ -8,6 +8,7 @@
 import { assertOption, type CoreShape, type NodeId, nodeId, type RequestId, type Ticks } from '@troupe/protocol';
 import { isCount } from '../is-count.ts';
 import { assertUnchanged, evaluateProperty } from '../property-checker.ts';
+import { shownState } from '../show-state.ts';
 import type { Exploration, ExplorationClock, Simulation } from '../simulation.ts';
 import type { Properties, View } from '../view.ts';
 import { type Budgets, budgetsOf, type Fault, spend, spentAll } from './budgets.ts';
@@ -17,7 +18,7 @@ import { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
 import type { LocalState, LocalStep, Outcome } from './local-state.ts';
 import { Observations } from './observations.ts';
-import { stepAgain } from './recheck.ts';
+import { stepAgain, stepsDependOnLayout } from './recheck.ts';
 import { Reduction } from './reduction.ts';
 import type { ExploreOptions } from './report.ts';
 import { requestIdOf } from './request-ids.ts';
@@ -28,6 +29,7 @@ import type { SpaceProperties, SpaceProperty, StateSpace, TraceStep, Visit } fro
 import { type CoreStep, StepDescriber } from './step-describer.ts';
 import { type NodeRequest, Stepper } from './stepper.ts';
 import { Symmetry } from './symmetry.ts';
+import { CheckedStates, type PickVariant, pickFirst } from './variants.ts';
 
 /** Each request takes one bit of an integer. */
 const REQUESTS_MAX = 31;
@@ -56,6 +58,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   #rows: StateRows;
   #views: RowSet;
   readonly #words: StepDescriber<S>;
+  readonly #checked = new CheckedStates();
   readonly #obligations = new Interner<undefined>();
   /** The indexes of the columns after the node columns. */
   readonly #flightAt: number;
@@ -70,7 +73,8 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   constructor(
     whole: Simulation<S, O>,
     exploration: Exploration<S, O>,
-    options: Pick<ExploreOptions, 'symmetry' | 'reduction' | 'onBeat'> = {},
+    options: Pick<ExploreOptions, 'symmetry' | 'reduction' | 'onBeat'>,
+    isExact: boolean,
   ) {
     const { symmetry: isSymmetric = false, reduction = false, onBeat } = options;
     assertOption(!(reduction && isSymmetric), 'either reduction or symmetry', 'both');
@@ -93,11 +97,12 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
       mayCrash: this.#budgets.crashes !== 0,
       mayFailToPersist: this.#budgets.persistFailures !== 0,
       clock: checkedClock(exploration.clock),
+      isExact,
       records: exploration.records,
       onStep: onBeat && ((node, step) => onBeat(() => this.#words.action(step, node))),
     });
-    this.#observations = new Observations<S, O>(simulation.observer, nodes, this.#stepper.told);
-    this.#words = new StepDescriber(nodes, this.#stepper, this.#inFlight);
+    this.#observations = new Observations<S, O>(simulation.observer, nodes, this.#stepper.told, isExact);
+    this.#words = new StepDescriber(nodes, this.#stepper, this.#inFlight, (state) => shownState(simulation, state));
     [this.#flightAt, this.#observedAt, this.#madeAt, this.#usedAt] = [count, count + 1, count + 2, count + 3];
     this.#from = new Int32Array(count + 4);
     this.#next = new Int32Array(count + 4);
@@ -140,6 +145,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   }
 
   restart(): void {
+    this.#checked.clear();
     this.#rows = new StateRows(this.#nodes.length + 4, undefined);
     this.#views = new RowSet(this.#nodes.length + 1);
     if (this.#spent !== undefined) this.#spent.isStale = false;
@@ -151,6 +157,16 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   check(): void {
     assertUnchanged(true, this.#stepper.isIntact && this.#observations.isIntact, 'a property');
     stepAgain(this.#stepper, this.#nodes.length, this.#words);
+  }
+
+  dependsOnLayout(): boolean {
+    const nodes = this.#nodes;
+    if (stepsDependOnLayout(this.#stepper, nodes.length, this.#inFlight) || this.#observations.dependsOnLayout())
+      return true;
+    return this.#checked.dependsOnVariants((state) => {
+      this.#onBeat?.();
+      return this.#hasVariants(state);
+    });
   }
 
   expand(from: number, visit: Visit): void {
@@ -390,9 +406,47 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     return new Map(
       Object.entries(given).map(([name, holds]) => [
         name,
-        (state) => evaluateProperty(name, holds, this.#viewAt(state)),
+        this.#checked.property((state, pick) =>
+          evaluateProperty(name, holds, pick === pickFirst ? this.#viewAt(state) : this.#variantAt(state, pick)),
+        ),
       ]),
     );
+  }
+
+  #hasVariants(state: number): boolean {
+    return (
+      this.#observations.variantsOf(this.#rows.part(state, this.#observedAt)).length > 1 ||
+      this.#nodes.some((_, node) => this.#stepper.views.variantsOf(this.#localOf(state, node).viewNumber).length > 1)
+    );
+  }
+
+  /** Picks the variant of each part when a property first reads it, so that unread parts add no combinations. */
+  #variantAt(state: number, pick: PickVariant): View<S, O> {
+    const lazily = <T>(variants: readonly [T, ...T[]]): (() => T) => {
+      let picked: readonly [T] | undefined;
+      return () => (picked ??= [pick(variants)])[0];
+    };
+    const observed = lazily(this.#observations.variantsOf(this.#rows.part(state, this.#observedAt)));
+    const nodes = this.#nodes.map((_, node) => {
+      const { view, viewNumber } = this.#localOf(state, node);
+      const seen = lazily(this.#stepper.views.variantsOf(viewNumber));
+      return {
+        ...view,
+        get state() {
+          return seen().state;
+        },
+        get durable() {
+          return seen().durable;
+        },
+      };
+    });
+    return {
+      now: 0 as Ticks,
+      nodes,
+      get observed() {
+        return observed();
+      },
+    };
   }
 
   #viewAt(state: number): View<S, O> {

@@ -17,5 +17,5 @@ export function exploreModel<State, Action>(
   model: Model<State, Action>,
   options: ExploreOptions = {},
 ): ExplorationReport {
-  return search(model.name, new ModelSpace(model), options);
+  return search(model.name, (isExact) => new ModelSpace(model, isExact), options);
 }

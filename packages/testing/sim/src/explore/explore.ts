@@ -44,7 +44,7 @@ export function explore<S extends CoreShape, O>(
   const lower = guardCores();
   const unwatch = coreCode.watch();
   try {
-    const report = search(name, new CoreSpace(simulation, exploration, options), bounds);
+    const report = search(name, (isExact) => new CoreSpace(simulation, exploration, options, isExact), bounds);
     return { ...report, explored: summaryOf(exploration) };
   } finally {
     unwatch();

@@ -2,8 +2,9 @@
  * Interns in-flight messages as integers. Each envelope has a number, and so does each multiset of envelopes (or set of
  * queues, for FIFO links). The results of removing an envelope and of adding a batch are cached.
  */
-import { fingerprint, type NodeId } from '@troupe/protocol';
+import type { NodeId } from '@troupe/protocol';
 import { Interner } from './interner.ts';
+import { exactKeyOf } from './variants.ts';
 
 export interface Envelope {
   readonly from: number;
@@ -44,7 +45,7 @@ export class InFlight {
   }
 
   number(from: number, to: number, message: unknown): number {
-    return this.#envelopes.number(`${from}>${to}:${fingerprint(message)}`, () => ({
+    return this.#envelopes.number(`${from}>${to}:${exactKeyOf(message)}`, () => ({
       from,
       to,
       message,

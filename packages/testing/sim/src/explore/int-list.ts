@@ -16,6 +16,10 @@ export class IntList {
     this.#items[this.#length++] = item;
   }
 
+  clear(): void {
+    this.#length = 0;
+  }
+
   at(index: number): number {
     return this.#items[index] as number;
   }

@@ -4,6 +4,7 @@ import { evaluateProperty } from '../property-checker.ts';
 import { Interner } from './interner.ts';
 import type { Model, ModelProperties } from './model.ts';
 import type { SpaceProperties, SpaceProperty, StateSpace, TraceStep, Visit } from './state-space.ts';
+import { CheckedStates, layoutOf, VariantInterner } from './variants.ts';
 
 export class ModelSpace<State, Action> implements StateSpace {
   readonly properties: SpaceProperties;
@@ -12,9 +13,15 @@ export class ModelSpace<State, Action> implements StateSpace {
   readonly #states: State[] = [];
   readonly #numbers = new Map<string | number, number>();
   readonly #obligations = new Interner<undefined>();
+  /** A model with its own `key` or `representative` decides by itself which states are equal. */
+  readonly #variants: VariantInterner<State> | undefined;
+  readonly #checked = new CheckedStates();
+  #expanded = 0;
 
-  constructor(model: Model<State, Action>) {
+  constructor(model: Model<State, Action>, isExact: boolean) {
     this.#model = model;
+    if ((model.key ?? model.representative) === undefined)
+      this.#variants = new VariantInterner<State>({ isExact, contents: fingerprint, layout: layoutOf });
     const key = model.key ?? fingerprint;
     const { representative } = model;
     this.#key = representative === undefined ? key : (state) => key(representative(state));
@@ -34,7 +41,21 @@ export class ModelSpace<State, Action> implements StateSpace {
     for (const state of this.#model.init()) this.#meet(state);
   }
 
+  dependsOnLayout(): boolean {
+    const variants = this.#variants;
+    if (!variants?.others.length) return false;
+    const successorsOf = (state: State): string => {
+      const numbers = new Set<number>();
+      this.#model.steps(state, (_action, to) => numbers.add(this.#meet(to)));
+      return [...numbers].sort().join();
+    };
+    for (const [number, variant] of variants.others)
+      if (number < this.#expanded && successorsOf(variant) !== successorsOf(this.#state(number))) return true;
+    return this.#checked.dependsOnVariants((state) => variants.variantsOf(state).length > 1);
+  }
+
   expand(from: number, visit: Visit): void {
+    this.#expanded = from + 1;
     this.#model.steps(this.#state(from), (_action, to) => visit(this.#meet(to), true));
   }
 
@@ -73,7 +94,7 @@ export class ModelSpace<State, Action> implements StateSpace {
   }
 
   #meet(state: State): number {
-    const key = this.#key(state);
+    const key = this.#variants?.number(state) ?? this.#key(state);
     const known = this.#numbers.get(key);
     if (known !== undefined) return known;
     const number = this.#states.length;
@@ -98,7 +119,9 @@ export class ModelSpace<State, Action> implements StateSpace {
     return new Map(
       Object.entries(given).map(([name, holds]) => [
         name,
-        (state) => evaluateProperty(name, holds, this.#state(state)),
+        this.#checked.property((state, pick) =>
+          evaluateProperty(name, holds, this.#variants ? pick(this.#variants.variantsOf(state)) : this.#state(state)),
+        ),
       ]),
     );
   }

@@ -4,6 +4,7 @@
  */
 import type { CoreShape } from '@troupe/protocol';
 import { simError } from '../errors.ts';
+import type { InFlight } from './in-flight.ts';
 import type { LocalState, LocalStep, Outcome } from './local-state.ts';
 import type { StepDescriber } from './step-describer.ts';
 import type { Stepper } from './stepper.ts';
@@ -29,6 +30,27 @@ export function stepAgain<S extends CoreShape>(stepper: Stepper<S>, nodes: numbe
       }
     }
   }
+}
+
+/** Returns whether a variant of a node's state takes a cached step differently than the first variant does. */
+export function stepsDependOnLayout<S extends CoreShape>(
+  stepper: Stepper<S>,
+  nodes: number,
+  inFlight: InFlight,
+): boolean {
+  // Only the order of the messages to one receiver matters.
+  const byReceiver = (a: number, b: number): number => inFlight.envelope(a).to - inFlight.envelope(b).to;
+  const textOf = (outcomes: readonly Outcome[]): string =>
+    [...new Set(outcomes.map(({ to, sends, told }) => `${to}/${told}/${inFlight.batchAt(sends).toSorted(byReceiver)}`))]
+      .sort()
+      .join(' ');
+  for (let node = 0; node < nodes; node++)
+    for (const [variant, first] of stepper.variants(node)) {
+      if (first.later !== undefined) stepper.later(variant);
+      for (const [step, outcomes] of taken(first))
+        if (textOf(stepper.take(variant, step)) !== textOf(outcomes)) return true;
+    }
+  return false;
 }
 
 /** Yields the cached steps of a state, with their outcomes. */

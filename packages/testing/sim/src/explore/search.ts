@@ -26,17 +26,27 @@ const PLAIN: ReadonlySet<string> = new Set([
   'TROUPE_SIM_NONDETERMINISTIC',
 ]);
 
-export function search(name: string, space: StateSpace, options: ExploreOptions = {}): ExplorationReport {
+/** @param spaceOf `isExact` keeps equal states with different layouts apart */
+export function search(
+  name: string,
+  spaceOf: (isExact: boolean) => StateSpace,
+  options: ExploreOptions = {},
+): ExplorationReport {
+  let space = spaceOf(false);
   try {
     const begun = { at: performance.now(), memory: process.memoryUsage.rss() };
     space.start();
     for (;;) {
       const report = new Search(name, space, options, begun).run();
-      if (report !== undefined) {
-        space.check?.();
-        return report;
+      if (report === undefined) {
+        space.restart?.();
+        continue;
       }
-      space.restart?.();
+      space.check?.();
+      const isUsedUp = report.violation === undefined && report.bound !== undefined && report.bound !== 'maxDepth';
+      if (isUsedUp || !space.dependsOnLayout()) return report;
+      space = spaceOf(true);
+      space.start();
     }
   } catch (cause) {
     if (isTroupeError(cause) && PLAIN.has(cause.code)) throw cause;

@@ -1,5 +1,6 @@
 /** Describes the transitions of a system of cores as text. */
 import { type CoreShape, fingerprint, type NodeId } from '@troupe/protocol';
+import { isRecord } from '@troupe/protocol/internal';
 import type { Occurrence } from '../view.ts';
 import { textOf } from '../world/message-text.ts';
 import type { InFlight } from './in-flight.ts';
@@ -19,8 +20,10 @@ export class StepDescriber<S extends CoreShape> {
   readonly #nodes: readonly NodeId[];
   readonly #stepper: Stepper<S>;
   readonly #inFlight: InFlight;
+  readonly #show: (state: S['State']) => unknown;
 
-  constructor(nodes: readonly NodeId[], stepper: Stepper<S>, inFlight: InFlight) {
+  constructor(nodes: readonly NodeId[], stepper: Stepper<S>, inFlight: InFlight, show: (state: S['State']) => unknown) {
+    this.#show = show;
     this.#nodes = nodes;
     this.#stepper = stepper;
     this.#inFlight = inFlight;
@@ -84,15 +87,17 @@ export class StepDescriber<S extends CoreShape> {
         ([message, envelopes]) =>
           `sends ${message} to ${envelopes.map((envelope) => this.#nodes[this.#inFlight.envelope(envelope).to]).join(', ')}`,
       ),
-      ...changes(before.view.state, after.view.state),
+      ...changes(this.#show(before.view.state), this.#show(after.view.state)),
     ];
   }
 
   #survivors(before: LocalState<S>, after: LocalState<S>): string[] {
     const { unsynced, isUp } = before.situation;
     if (!isUp || after.situation.isUp || unsynced.length === 0) return [];
+    const { durable } = after.situation;
+    // A core that hides its bookkeeping usually stores its state in the same form.
     return [
-      `${unsynced.length} record${unsynced.length === 1 ? '' : 's'} being written; durable now: ${text(after.situation.durable)}`,
+      `${unsynced.length} record${unsynced.length === 1 ? '' : 's'} being written; durable now: ${text(this.#show(durable))}`,
     ];
   }
 
@@ -120,6 +125,7 @@ function telling<S extends CoreShape>(occurrence: Occurrence<S>): string[] {
 /** Lists the top-level state fields that a step changed. */
 function changes(before: unknown, after: unknown): string[] {
   if (typeof before !== 'object' || before === null || typeof after !== 'object' || after === null) return [];
+  if (!isRecord(after)) return fingerprint(before) === fingerprint(after) ? [] : [`state = ${text(after)}`];
   const old = before as Readonly<Record<string, unknown>>;
   const changed = Object.entries(after).filter(([key, value]) => fingerprint(old[key]) !== fingerprint(value));
   return changed.length === 0 ? [] : [changed.map(([key, value]) => `${key} = ${text(value)}`).join(', ')];

@@ -14,17 +14,18 @@ import {
   type RequestId,
   type Ticks,
 } from '@troupe/protocol';
-import { NONCE } from '@troupe/protocol/internal';
+import { copyValue, NONCE } from '@troupe/protocol/internal';
 import { simError } from '../errors.ts';
 import { coreCode } from '../guards/core-code.ts';
 import { PropertyViolation, threw } from '../outcome.ts';
 import type { ExplorationClock, Simulation } from '../simulation.ts';
-import type { Occurrence } from '../view.ts';
+import type { NodeView, Occurrence } from '../view.ts';
 import { applyCommand, rejectLowerLayerRequest } from '../world/machine.ts';
 import { ChoiceTree } from './choice-tree.ts';
 import type { InFlight } from './in-flight.ts';
 import { Interner } from './interner.ts';
 import { essenceOf, LocalState, type LocalStep, type Outcome, type OwnStep, type Situation } from './local-state.ts';
+import { exactKeyOf, layoutOf, VariantInterner } from './variants.ts';
 
 /** The system and the search settings that affect a node's steps. */
 export interface StepRules<S extends CoreShape = CoreShape> {
@@ -34,6 +35,8 @@ export interface StepRules<S extends CoreShape = CoreShape> {
   readonly mayCrash: boolean;
   readonly mayFailToPersist: boolean;
   readonly clock: ExplorationClock | undefined;
+  /** Whether equal states with different layouts are kept apart. */
+  readonly isExact: boolean;
   readonly records: ((self: NodeId) => readonly S['Record'][]) | undefined;
   /** Called before each step is computed, so that a monitor can name a step that hangs. */
   readonly onStep?: ((node: number, step: LocalStep) => void) | undefined;
@@ -54,37 +57,54 @@ type Draft<S extends CoreShape> = { -readonly [K in keyof Situation<S>]: Situati
   due: Map<number, number>;
 };
 
+type NodeState<S extends CoreShape> = Pick<LocalState<S>, 'situation' | 'failure'>;
+/** What properties can see of a node, apart from its id. */
+export type Seen<S extends CoreShape> = Pick<NodeView<S>, 'isUp' | 'isCorrect' | 'state' | 'durable'> & {
+  readonly failure: string | undefined;
+  readonly clock: number;
+};
+
 export class Stepper<S extends CoreShape> {
   /** The interned lists of occurrences that steps produce. The empty list is number 0. */
   readonly told = new Interner<readonly Occurrence<S>[]>();
   readonly requests: readonly NodeRequest<S>[];
   readonly #inFlight: InFlight;
   readonly #rules: StepRules<S>;
-  /** The interned states of each node. */
-  readonly #locals: readonly Interner<LocalState<S>>[];
-  readonly #views = new Interner<undefined>();
+  /** The interned states of each node, and their cached steps. */
+  readonly #states: readonly VariantInterner<NodeState<S>>[];
+  readonly #locals: readonly LocalState<S>[][];
+  readonly views: VariantInterner<Seen<S>>;
   #hasFailed = false;
 
   constructor(requests: readonly NodeRequest<S>[], inFlight: InFlight, rules: StepRules<S>) {
     this.#inFlight = inFlight;
     this.#rules = rules;
     this.requests = requests;
-    this.#locals = rules.nodes.map(() => new Interner<LocalState<S>>());
-    this.told.number('[]', () => []);
+    const { isExact } = rules;
+    this.#states = rules.nodes.map(
+      () => new VariantInterner<NodeState<S>>({ isExact, contents: keyOf, layout: nodeLayoutOf }),
+    );
+    this.#locals = rules.nodes.map(() => []);
+    this.views = new VariantInterner<Seen<S>>({
+      isExact,
+      contents: fingerprint,
+      layout: ({ state, durable }) => layoutOf(state) + layoutOf(durable),
+    });
+    this.told.number(exactKeyOf([]), () => []);
   }
 
   local(node: number, number: number): LocalState<S> {
-    return (this.#locals[node] as Interner<LocalState<S>>).at(number);
+    return this.#locals[node]?.[number] as LocalState<S>;
   }
 
   /** Returns the number of states discovered for a node. */
   size(node: number): number {
-    return (this.#locals[node] as Interner<LocalState<S>>).size;
+    return this.#locals[node]?.length as number;
   }
 
   /** Whether the sampled node states are unchanged since they were interned. */
   get isIntact(): boolean {
-    return this.#locals.every((locals) => locals.isIntact(({ situation, failure }) => keyOf(situation, failure)));
+    return this.#states.every(({ isIntact }) => isIntact);
   }
 
   /** Whether any step has thrown. */
@@ -119,13 +139,29 @@ export class Stepper<S extends CoreShape> {
   /** Interns a node state and returns its number. */
   intern(node: number, situation: Situation<S>, failure?: string): number {
     if (failure !== undefined) this.#hasFailed = true;
-    const id = this.#rules.nodes[node] as NodeId;
+    const locals = this.#locals[node] as LocalState<S>[];
+    const number = (this.#states[node] as VariantInterner<NodeState<S>>).number({ situation, failure });
+    locals[number] ??= this.#localOf(node, { situation, failure });
+    return number;
+  }
+
+  /** Yields each variant of a node's states with the first one. That includes the variants that are found meanwhile. */
+  *variants(node: number): Iterable<readonly [variant: LocalState<S>, first: LocalState<S>]> {
+    for (const [number, variant] of this.#states[node]?.others ?? [])
+      yield [this.#localOf(node, variant), this.local(node, number)];
+  }
+
+  #localOf(node: number, { situation, failure }: NodeState<S>): LocalState<S> {
     const { isUp, isCorrect, driver, durable, clock } = situation;
-    return (this.#locals[node] as Interner<LocalState<S>>).number(keyOf(situation, failure), () => {
-      const seen = fingerprint([isUp, isCorrect, driver.state, durable, failure ?? '', clock]);
-      const view = this.#views.number(seen, () => undefined);
-      return new LocalState(node, id, situation, failure, view, timeAt(clock, this.#rules));
-    });
+    const view = this.views.number({ isUp, isCorrect, state: driver.state, durable, failure, clock });
+    return new LocalState(
+      node,
+      this.#rules.nodes[node] as NodeId,
+      situation,
+      failure,
+      view,
+      timeAt(clock, this.#rules),
+    );
   }
 
   /** Computes a step without using the cache. */
@@ -209,13 +245,25 @@ export class Stepper<S extends CoreShape> {
     return {
       to: this.intern(node, run.situation, failure),
       sends: this.#inFlight.batch(envelopes),
-      told: this.told.number(fingerprint(told), () => told),
+      told: this.told.number(exactKeyOf(told), () => told),
     };
   }
 }
 
-const keyOf = <S extends CoreShape>(situation: Situation<S>, failure: string | undefined): string =>
+const keyOf = <S extends CoreShape>({ situation, failure }: NodeState<S>): string =>
   failure === undefined ? fingerprint(essenceOf(situation)) : `threw ${failure} ${situation.clock}`;
+
+function nodeLayoutOf<S extends CoreShape>({ situation, failure }: NodeState<S>): string {
+  const { isUp, driver, durable, unsynced, commands, results } = situation;
+  const parts = [driver.state, durable, ...(isUp ? [unsynced, commands, results] : [])];
+  return failure === undefined ? parts.map((part) => layoutOf(part)).join() : '';
+}
+
+/** Objects that are shared within the state, or within the durable state, stay shared, as they do in a real node. */
+function draftOf<S extends CoreShape>({ driver: { state, ...driven }, durable, ...rest }: Situation<S>): Draft<S> {
+  const driver = { ...clonePlain(driven), state: copyValue(state) };
+  return { ...clonePlain(rest), driver, durable: copyValue(durable) } as Draft<S>;
+}
 
 const timeAt = (clock: number, { clock: rules }: Pick<StepRules, 'clock'>): Ticks =>
   (clock * (rules?.step ?? 0)) as Ticks;
@@ -234,7 +282,7 @@ class StepRun<S extends CoreShape> {
     this.#node = rules.nodes[node] as NodeId;
     this.#tree = tree;
     this.#rules = rules;
-    this.#draft = clonePlain(from) as Draft<S> | undefined;
+    this.#draft = from && draftOf(from);
   }
 
   get hasState(): boolean {
@@ -281,12 +329,12 @@ class StepRun<S extends CoreShape> {
 
   message(from: NodeId, message: S['Message']): void {
     // Steps must not mutate their event. Copy it so that one that does cannot corrupt the search.
-    this.#resume().message(this.#time, from, clonePlain(message));
+    this.#resume().message(this.#time, from, copyValue(message));
   }
 
   request(id: RequestId, request: S['Request']): void {
     this.told.push({ kind: 'request', node: this.#node, id, request });
-    this.#resume().request(this.#time, id, clonePlain(request));
+    this.#resume().request(this.#time, id, copyValue(request));
   }
 
   timeout(label: string | number): void {

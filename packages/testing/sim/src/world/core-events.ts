@@ -68,6 +68,12 @@ export class Delivery<S extends CoreShape> extends NodeEvent<S> {
     return { node: this.node.id, kind: 'deliver', text: textOf(this.message), from: this.from, ...received, ...missed };
   }
 
+  /** Drops the message while it is in flight. */
+  lose(): void {
+    this.isCancelled = true;
+    if (this.traced !== undefined) this.node.world.tracer?.lose(this.traced);
+  }
+
   protected take(): void {
     this.#mustBeAsSent('before it arrived');
     this.node.deliver(this.from, this.message);

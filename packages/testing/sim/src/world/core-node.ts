@@ -55,9 +55,18 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   readonly clock: NodeClock;
   isUp = false;
   isCorrect = true;
+  isByzantine = false;
+  /** A Byzantine node may get another core before it starts. */
+  core: Core<S>;
   steps = 0;
   /** The incarnation number, starting at 1. */
   incarnation = 0;
+  /** The time at which this incarnation began. */
+  startedAt = 0;
+  /** The number of the world's event in which a write of the node last completed. */
+  writtenIn = -1;
+  /** The number of client requests that this incarnation has not answered. */
+  unanswered = 0;
   /** The node is busy and handles no events until this time. */
   freeAt = 0;
   /** How many ticks each event keeps the node busy. */
@@ -96,13 +105,17 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     cancelTimer: (ticket) => this.#cancelTimer(ticket),
     persist: (sequence, record) => this.#persist(sequence, record),
     apply: (command, token) => this.#apply(command, token),
-    reply: (id, reply) => this.#setup.observe({ kind: 'reply', node: this.id, id, reply }),
+    reply: (id, reply) => {
+      this.unanswered--;
+      this.#setup.observe({ kind: 'reply', node: this.id, id, reply });
+    },
     indicate: (indication) => this.#setup.observe({ kind: 'indication', node: this.id, indication }),
-    request: () => rejectLowerLayerRequest(this.#setup.core),
+    request: () => rejectLowerLayerRequest(this.core),
   };
 
   constructor(setup: CoreNodeSetup<S>) {
     this.#setup = setup;
+    this.core = setup.core;
     this.index = setup.index;
     this.id = setup.id;
     this.world = setup.world;
@@ -126,7 +139,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   }
 
   get durable(): S['Durable'] | undefined {
-    const { fold } = this.#setup.core;
+    const { fold } = this.core;
     for (const record of this.#records) this.#folded = fold?.(this.#folded, record);
     this.#records = [];
     return this.#folded;
@@ -139,8 +152,10 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
 
   /** Starts a new incarnation from the durable state. */
   start(): void {
-    const { core, options, machine, observe } = this.#setup;
+    const { options, machine, observe } = this.#setup;
     this.incarnation++;
+    this.startedAt = this.world.now;
+    this.unanswered = 0;
     this.steps++;
     this.isUp = true;
     this.freeAt = this.world.now;
@@ -149,7 +164,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     this.#machine = machine?.(this.id);
     const isRestart = this.incarnation > 1;
     if (isRestart) observe({ kind: 'restart', node: this.id });
-    this.#driver = new CoreDriver(core, options, this.#host, clonePlain(this.durable));
+    this.#driver = new CoreDriver(this.core, options, this.#host, clonePlain(this.durable));
     this.#driver.start(this.now, isRestart || this.#setup.records.length > 0);
   }
 
@@ -251,6 +266,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     const oldest = this.#unsynced[0]?.sequence;
     // This completion was postponed, and a later one has already acknowledged the record.
     if (oldest === undefined || sequence < oldest) return;
+    this.writtenIn = this.world.events;
     if (failure === undefined) {
       this.#keep(sequence - oldest + 1);
       this.#driver?.persisted(this.now, sequence);
@@ -272,6 +288,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   }
 
   request(id: RequestId, request: S['Request']): void {
+    this.unanswered++;
     this.#setup.observe({ kind: 'request', node: this.id, id, request });
     this.#driver?.request(this.now, id, request);
   }

@@ -90,6 +90,12 @@ export class FaultInjector<S extends CoreShape> {
     this.#kinds = may.filter(([, isOn]) => isOn).map(([kind]) => kind);
   }
 
+  /** Whether the fault-free phase has begun. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
+  /** Starts the faults that come at random times. */
   start(): void {
     if (this.#kinds.length === 0) return;
     if (Number.isFinite(this.#stableFrom))
@@ -117,12 +123,30 @@ export class FaultInjector<S extends CoreShape> {
     if (last !== undefined) mayStay--;
     for (const node of recovery ? down : []) {
       if (mayStay > 0 && this.#world.choose(`${node.id} stays down`, 2) === 1) mayStay--;
-      else this.#restart(node);
+      else this.restart(node);
     }
     // Crash it only after the restarts, so that the limit on faulty nodes is never exceeded.
     if (last === undefined) return;
-    this.#count('crash');
+    this.count('crash');
     last.crash();
+  }
+
+  /** Crashes a node after the current event, if the limit on faulty nodes then allows it, and restarts it soon. */
+  crashSoon(node: CoreNode<S>, downTicksMax: number): void {
+    const crash = (): void => {
+      if (!this.#canInject('crash', node)) return;
+      this.count('crash');
+      this.#crash(node, downTicksMax);
+    };
+    this.#world.at(this.#world.now, new FaultAct('crash', node.id, crash));
+  }
+
+  /** Crashes a node whatever the limits are, and does not restart it. */
+  crash(node: CoreNode<S>): void {
+    if (!node.isUp) return;
+    this.count('crash');
+    this.#faulty.add(node);
+    node.crash();
   }
 
   /** Chooses a node to crash permanently as the last fault, or none. */
@@ -179,7 +203,7 @@ export class FaultInjector<S extends CoreShape> {
 
   #inject(kind: Exclude<FaultKind, 'partition' | 'power loss'>, node: CoreNode<S>): void {
     if (!this.#canInject(kind, node)) return;
-    if (kind !== 'crash in a write') this.#count(kind);
+    if (kind !== 'crash in a write') this.count(kind);
     switch (kind) {
       case 'crash':
         this.#crash(node);
@@ -190,7 +214,7 @@ export class FaultInjector<S extends CoreShape> {
           const at = this.#world.now + this.#world.choose('crash in a write', IN_WRITE_MAX);
           const crash = () => {
             if (!this.#canInject('crash', node)) return;
-            this.#count(kind);
+            this.count(kind);
             this.#crash(node);
           };
           this.#world.at(at, new FaultAct('crash', node.id, crash));
@@ -223,11 +247,12 @@ export class FaultInjector<S extends CoreShape> {
     }
   }
 
-  #crash(node: CoreNode<S>): void {
-    const { recovery, downTicksMax } = this.#faults.processes;
+  #crash(node: CoreNode<S>, downTicksMax: number | undefined = this.#faults.processes.downTicksMax): void {
+    // A script may have crashed a node that was about to lose power.
+    if (!node.isUp) return;
     this.#faulty.add(node);
     node.crash();
-    if (recovery) this.#later('restart', node, () => this.#restart(node), downTicksMax);
+    if (this.#faults.processes.recovery) this.#later('restart', node, () => this.restart(node), downTicksMax);
   }
 
   /**
@@ -246,7 +271,7 @@ export class FaultInjector<S extends CoreShape> {
       node.stallDisk();
     }
     this.#schedule('power loss', undefined, () => {
-      this.#count('power loss');
+      this.count('power loss');
       for (const node of nodes) this.#crash(node);
     });
   }
@@ -273,7 +298,7 @@ export class FaultInjector<S extends CoreShape> {
     const flaps = this.#world.choose('partition flaps', FLAPS);
     const begin = (left: number) => {
       if (this.#isOver || this.#isStable) return;
-      this.#count('partition');
+      this.count('partition');
       for (const [from, to] of cut) this.#links.cut(from, to, 1);
       this.#schedule('heal', undefined, () => {
         for (const [from, to] of cut) this.#links.cut(from, to, -1);
@@ -313,13 +338,13 @@ export class FaultInjector<S extends CoreShape> {
     return 1 + this.#world.choose(`${DELAY}fault lasts`, ticksMax);
   }
 
-  #restart(node: CoreNode<S>): void {
+  restart(node: CoreNode<S>): void {
     if (node.isUp) return;
-    this.#faulty.delete(node);
+    if (!node.isByzantine) this.#faulty.delete(node);
     node.start();
   }
 
-  #count(kind: FaultKind): void {
+  count(kind: FaultKind): void {
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
   }
 }

@@ -72,6 +72,17 @@ export class Links {
     this.#cuts[link] = (this.#cuts[link] as number) + by;
   }
 
+  /** Blocks every link between different groups of nodes. Returns the function that unblocks them. */
+  separate(groups: readonly (readonly number[])[]): () => void {
+    const change = (by: 1 | -1): void => {
+      for (const group of groups)
+        for (const to of groups.filter((other) => other !== group).flat())
+          for (const from of group) this.cut(from, to, by);
+    };
+    change(1);
+    return () => change(-1);
+  }
+
   /**
    * Adds or removes an omission fault. It is a process failure, so it applies even if the model makes links reliable.
    */
@@ -109,10 +120,10 @@ export class Links {
     return (this.#lanes[from * this.#size + to] ??= { late: [], isStalled: false });
   }
 
-  /** Chooses the arrival time of a message sent now. */
-  arrival(from: number, to: number): number {
+  /** Chooses the arrival time of a message sent now. @param least the least extra delay */
+  arrival(from: number, to: number, least = 0): number {
     const link = from * this.#size + to;
-    let at = this.#world.now + 1 + this.#delay(link);
+    let at = this.#world.now + 1 + Math.max(least, this.#delay(link));
     const model = this.#model;
     if (model.kind === 'partially-synchronous') at = Math.min(at, Math.max(this.#world.now, model.gst) + model.delta);
     if (this.#faults.fifo) {
