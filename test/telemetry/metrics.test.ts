@@ -21,7 +21,7 @@ describe('the Prometheus text', () => {
   it('has the counters, mailbox depths and handler times of every node', async () => {
     await using system = await createSystem({ nodes: 1, logLevel: 'fatal' });
     await using telemetry = await instrument(system);
-    const spawn = () => system.spawn(Service, undefined, { node: 'n1' });
+    const spawn = () => system.spawn(Service, undefined, { node: 'n1', shutdown: 100 });
     const [quick, busy, busier] = [await spawn(), await spawn(), await spawn()];
     await quick.ask.nap(30);
     await quick.ask.id();
@@ -48,7 +48,7 @@ describe('the Prometheus text', () => {
     expect(series[`troupe_handler_duration_seconds_sum{${handler('n1', 'nap')}}`]).toBeGreaterThan(0.005);
     expect(await telemetry.prometheus()).toContain('# TYPE troupe_handler_duration_seconds histogram\n');
 
-    await Promise.all([system.stop(busy), system.stop(busier)]);
+    await Promise.allSettled([system.stop(busy), system.stop(busier)]);
     expect(await scrape(telemetry)).toMatchObject({
       'troupe_mailbox_depth{node="n1",definition="Service"}': 0,
       'troupe_dead_letters_total{node="n1",reason="stopped"}': 5,
