@@ -2,6 +2,9 @@
  * The wait of an orderly stop for the messages that were sent before it. A marker at the end of the mailbox separates
  * them from later ones, so handling a message costs nothing extra. The actor runs as usual until it takes the marker,
  * and may fail and restart meanwhile.
+ *
+ * If earlier messages still depend on work of `ctx.later` at that point, the wait is parked until that work has ended.
+ * When the stash is emptied or the actor fails meanwhile, the marker returns to the mailbox.
  */
 
 import type { AskRequest } from '../ask/ask-request.ts';
@@ -11,7 +14,7 @@ import { ASK, type Cell, KIND_MASK } from '../cell/cell.ts';
 import { Signal } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Timer } from '../kernel/timers.ts';
-import type { Taken } from '../mailbox/message-queue.ts';
+import { MessageQueue, Taken } from '../mailbox/message-queue.ts';
 import type { ActorRef } from '../send/ref.ts';
 import { CHILD_DEFAULTS } from '../supervision/policy.ts';
 
@@ -28,6 +31,14 @@ export interface WaitOptions {
   readonly by?: ActorRef | undefined;
 }
 
+/** What was left of the earlier messages when the actor took the marker. */
+interface Parked {
+  /** The number of the last call of `ctx.later`. */
+  readonly lastCall: number;
+  /** The size of the stash. */
+  readonly stashed: number;
+}
+
 export class EarlierMessages {
   private readonly cell: Cell;
   private readonly since: Milliseconds;
@@ -36,8 +47,10 @@ export class EarlierMessages {
   private readonly timeMax: Milliseconds;
   /** Whether the handler that was running at the start is still running. */
   private isSameHandler: boolean;
-  /** Set when the marker has been reached: the number of the last call of `ctx.later` that an earlier tell has made. */
-  private lastCall: number | undefined = undefined;
+  /** Set while the marker is not in the mailbox. */
+  private parked: Parked | undefined = undefined;
+  /** The number of earlier tells whose work was cancelled because their incarnation ended. */
+  private cancelled = 0;
   private timer: Timer | undefined = undefined;
   private cycleTimer: Timer | undefined = undefined;
 
@@ -47,11 +60,11 @@ export class EarlierMessages {
    */
   static wait(cell: Cell, options: WaitOptions, onEnd: (unhandled: number) => void): void {
     const time = timeLeft(cell, options.used ?? 0);
-    const hasMessages = cell.waiting(cell.depth).some((each) => isSent(cell, each)) || cell.cold?.later?.hasTells();
+    const hasMessages = cell.waiting(cell.depth).some((each) => isSent(cell, each)) || awaitsWork(cell);
     const timeMax = hasMessages || Number.isFinite(time) ? Number.POSITIVE_INFINITY : HANDLER_MAX;
     if (time > 0 && (hasMessages || mustFinish(cell, Math.min(time, timeMax))))
       new EarlierMessages(cell, options, timeMax, onEnd);
-    else onEnd(unhandledTells(cell, undefined));
+    else onEnd(unhandledTells(cell));
   }
 
   private constructor(
@@ -85,15 +98,49 @@ export class EarlierMessages {
     (this.cell.ensureCold().ends ??= new Set()).add(() => this.onEnd(unhandled));
   }
 
+  /** Called when the stashed messages have moved to the front of the mailbox. */
+  onUnstashed(): void {
+    if (this.parked !== undefined && this.parked.stashed > 0) this.unpark(this.parked.stashed);
+  }
+
+  /** Called when the incarnation begins to end, before its work is cancelled. */
+  onEnding(): void {
+    const { parked } = this;
+    this.cancelled += this.cell.cold?.later?.countTells(parked?.lastCall) ?? 0;
+    if (parked !== undefined) this.unpark(0);
+  }
+
   private readonly marker = (): void => {
-    const { cell } = this;
-    if (!cell.cold?.earlier?.has(this)) return;
-    const { later } = cell.cold;
-    this.lastCall ??= later?.calls ?? 0;
-    // A signal follows the `done` callbacks, and stays ahead of later messages.
-    if (later?.hasTells(this.lastCall)) later.afterNextWork(() => cell.signal(Signal.Step, this.marker));
-    else this.onEnd(this.close());
+    const { cold } = this.cell;
+    if (!cold?.earlier?.has(this)) return;
+    this.parked = { lastCall: cold.later?.calls ?? 0, stashed: cold.stash?.size ?? 0 };
+    this.checkWork(this.parked);
   };
+
+  private checkWork(parked: Parked): void {
+    const { cell } = this;
+    if (this.parked !== parked || !cell.cold?.earlier?.has(this)) return;
+    // A signal follows the `done` callbacks, and stays ahead of later messages.
+    if (!awaitsWork(cell, parked)) this.onEnd(this.close());
+    else cell.cold.later?.afterNextWork(() => cell.signal(Signal.Step, () => this.checkWork(parked)));
+  }
+
+  /** Puts the marker back into the mailbox, behind the first `ahead` messages. */
+  private unpark(ahead: number): void {
+    const { cell } = this;
+    this.parked = undefined;
+    cell.signalBehind(Signal.Step, this.marker);
+    cell.ensureCold().lastByKey = undefined;
+    const [queue, first, marker] = [cell.whole(), new MessageQueue(), new Taken()];
+    const taken = new Taken();
+    queue.pop(marker);
+    while (first.size < ahead && queue.size > 0) {
+      queue.shift(taken);
+      first.push(taken.kind, taken.payload, taken.origin);
+    }
+    first.push(marker.kind, marker.payload, marker.origin);
+    queue.prepend(first);
+  }
 
   private readonly measure = (): void => {
     const { timers } = this.cell.kernel;
@@ -129,7 +176,8 @@ export class EarlierMessages {
     timers.cancel(this.timer);
     timers.cancel(this.cycleTimer);
     lifecycle.limits.delete(this.measure);
-    return this.lastCall === undefined ? unhandledTells(cell, this.marker) : stashedTells(cell);
+    const { parked } = this;
+    return this.cancelled + (parked === undefined ? unhandledTells(cell, this.marker) : pendingTells(cell, parked));
   }
 }
 
@@ -152,11 +200,20 @@ function mustFinish(cell: Cell, time: Milliseconds): boolean {
   if (!cell.isBusy || ctx === undefined || ctx.hasTakenSignal) return false;
   if (ctx.sleeps > 0 && ctx.sleepsUntil > kernel.timers.now() + time) return false;
   const { kind } = ctx.suspended ?? kernel.dispatcher;
-  return isSent(cell, { kind, payload: undefined, origin: ctx.askRequest ?? ctx.held });
+  const origin = ctx.askRequest ?? ctx.held;
+  // The callbacks of `ctx.later` continue the handler of their message.
+  const isCallback = (kind & KIND_MASK) === cell.type.signals + Signal.Later;
+  return isSent(cell, { kind: isCallback ? kind & ~KIND_MASK : kind, payload: undefined, origin });
 }
 
-function unhandledTells(cell: Cell, marker: unknown): number {
-  let count = stashedTells(cell);
+/** Whether an earlier tell has unfinished work, or is stashed while there is work that may release it. */
+function awaitsWork(cell: Cell, parked?: Parked): boolean {
+  const later = cell.cold?.later;
+  return later !== undefined && !later.isIdle && (later.hasTells(parked?.lastCall) || stashedTells(cell, parked) > 0);
+}
+
+function unhandledTells(cell: Cell, marker?: unknown): number {
+  let count = pendingTells(cell);
   for (const message of cell.waiting(cell.depth)) {
     if (marker !== undefined && message.payload === marker) break;
     if (isTell(cell, message)) count++;
@@ -164,8 +221,16 @@ function unhandledTells(cell: Cell, marker: unknown): number {
   return count;
 }
 
-function stashedTells(cell: Cell): number {
+/** Counts the earlier tells that have left the mailbox, but are unfinished. */
+const pendingTells = (cell: Cell, parked?: Parked): number =>
+  stashedTells(cell, parked) + (cell.cold?.later?.countTells(parked?.lastCall) ?? 0);
+
+function stashedTells(cell: Cell, parked: Parked | undefined): number {
   let count = 0;
-  for (const message of cell.cold?.stash?.all() ?? []) if (isTell(cell, message)) count++;
+  let left = parked?.stashed ?? Number.POSITIVE_INFINITY;
+  for (const message of cell.cold?.stash?.all() ?? []) {
+    if (left-- === 0) break;
+    if (isTell(cell, message)) count++;
+  }
   return count;
 }

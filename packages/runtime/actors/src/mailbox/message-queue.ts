@@ -89,6 +89,15 @@ export class MessageQueue {
     this.size++;
   }
 
+  /** Moves all messages of another queue to the front of this one, in their order. */
+  prepend(messages: MessageQueue): void {
+    const last = new Taken();
+    while (messages.size > 0) {
+      messages.pop(last);
+      this.unshift(last.kind, last.payload, last.origin);
+    }
+  }
+
   kindAt(index: number): number {
     return this.slots[((this.head + index) & this.mask) * STRIDE] as number;
   }

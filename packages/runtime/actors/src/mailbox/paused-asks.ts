@@ -73,11 +73,8 @@ export class PausedAsks {
     cell.signalBehind(Signal.Step, () => this.pauseAgain());
     queue.pop(taken);
     first.push(taken.kind, taken.payload, taken.origin);
-    for (const part of [others, first])
-      while (part.size > 0) {
-        part.pop(taken);
-        queue.unshift(taken.kind, taken.payload, taken.origin);
-      }
+    queue.prepend(others);
+    queue.prepend(first);
     this.isServing = true;
     cell.flags &= ~Flag.Blocked;
     cell.wake();

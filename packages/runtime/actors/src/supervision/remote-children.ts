@@ -247,6 +247,7 @@ export class RemoteChildren {
 
   private settle(child: RemoteChild): void {
     const node = child.ref.nodeIndex;
+    child.onSettled();
     if (!this.lost.delete(node, child) || this.lost.of(node).size > 0) return;
     for (let at = this.onNoneLost.length - 1; at >= 0; at--)
       if (this.onNoneLost[at]?.node === node) this.onNoneLost.splice(at, 1)[0]?.resolve();
