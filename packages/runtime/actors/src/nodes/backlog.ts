@@ -145,7 +145,7 @@ export class Backlog {
     extra: unknown,
   ): void {
     const { kernel, isData, queued } = this;
-    const sort = sortOf(type, kind);
+    const sort = sortOf(type, kind, target);
     const most = sort === 'replies' ? ANSWERS_WAITING_MAX : kind === ITEM ? ITEMS_WAITING_MAX : SIGNALS_WAITING_MAX;
     if (sort !== 'messages' && queued[sort] >= most)
       throw nodeBusy(kernel.nodeName(this.node), `at most ${most} unread ${sort}`);
@@ -316,8 +316,8 @@ export class Backlog {
     }
   }
 
-  private countSort({ type, kind }: FrameHead, frames: number): void {
-    const sort = sortOf(type, kind);
+  private countSort({ type, kind, target }: FrameHead, frames: number): void {
+    const sort = sortOf(type, kind, target);
     if (sort !== 'messages') this.queued[sort] += frames;
   }
 
@@ -331,7 +331,8 @@ export class Backlog {
 const isMessage = ({ target }: FrameHead): boolean => target !== NO_ACTOR;
 
 /** Tells, asks and published payloads are messages. They have no limit here, because their senders are slowed down. */
-function sortOf(type: FrameType, kind: number): 'messages' | 'replies' | 'signals' {
+function sortOf(type: FrameType, kind: number, target: number): 'messages' | 'replies' | 'signals' {
+  if (type === FrameType.Tell && target === NO_ACTOR && kind === TIE) return 'replies';
   if (type !== FrameType.Control) return type <= FrameType.Ask ? 'messages' : 'replies';
   return kind === NEWS ? 'messages' : kind === TIE ? 'replies' : 'signals';
 }

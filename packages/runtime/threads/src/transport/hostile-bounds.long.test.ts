@@ -47,6 +47,8 @@ function told(other: HostileNode): unknown[] {
     .filter((payload) => (payload as { op?: string } | undefined)?.op !== 'recovered');
 }
 
+const opOf = (message: unknown): unknown => (message as { op?: string } | undefined)?.op;
+
 /** Opens an infinite stream for the peer without granting any credit. */
 async function openStream(stage: Stage, other: HostileNode): Promise<void> {
   const full = await stage.system.spawn(Full, undefined, { node: 'main' });
@@ -68,7 +70,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await other.control({ op: 'room', id, hasBarrier: false, wait: REQUESTS_OPEN_MAX, request: REQUESTS_OPEN_MAX + 1 });
     expect(await other.answerTo(REQUESTS_OPEN_MAX + 1)).toMatchObject({ error: { code: 'TROUPE_NODE_BUSY' } });
     // All pending requests are answered eventually, and new ones are accepted again.
-    await stage.system.stop(full);
+    await expect(stage.system.stop(full)).rejects.toMatchObject({ code: 'TROUPE_MESSAGES_DISCARDED' });
     await stage.until('all to be answered', () => told(other).length > REQUESTS_OPEN_MAX);
     await other.control({ op: 'name-find', name: 'nobody', request: REQUESTS_OPEN_MAX + 2 });
     expect(await other.answerTo(REQUESTS_OPEN_MAX + 2)).not.toHaveProperty('error');
@@ -91,6 +93,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     expect(
       (full as unknown as { readonly cell: { readonly cold?: { readonly room?: unknown } } }).cell.cold?.room,
     ).toBeUndefined();
+    await stage.system.drain(0);
   });
 
   it('limits the monitors, and reports the reason to the next watcher', async () => {
@@ -147,7 +150,7 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await other.isRead();
     expect(stage.counters.repliesDropped).toBe(0);
     await stage.until('the ends and the answer', () => told(other).length > 2 * REPLIES_WAITING_MAX);
-    expect(told(other).at(-1)).toMatchObject({ request: 1 });
+    expect(told(other).filter((message) => opOf(message) !== 'down')).toMatchObject([{ request: 1 }]);
   });
 
   it('rejects published messages at their own limit, and drops neither them nor replies', async () => {
@@ -159,8 +162,9 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
       for (; published < 2 ** 20; published++) stage.system.publish(news, published);
     }).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
     await other.control({ op: 'name-find', name: 'nobody', request: 1 });
-    await stage.until('the answer', () => (told(other).at(-1) as { op?: string } | undefined)?.op === 'answer');
-    expect(told(other).filter((message) => (message as { op?: string }).op === 'publish')).toHaveLength(published);
+    const received = (op: string): unknown[] => told(other).filter((message) => opOf(message) === op);
+    await stage.until('all of them', () => received('answer').length > 0 && received('publish').length >= published);
+    expect(received('publish')).toHaveLength(published);
     expect(stage.counters.repliesDropped).toBe(0);
   });
 
@@ -173,8 +177,9 @@ describe('with a peer that sends endless requests, a node', { timeout: 60_000 },
     await other.control({ op: 'stream-credit', stream: 1, credit: 1 });
     await other.isRead();
     for (let turn = 0; turn < 10; turn++) await nextTurn();
-    await stage.until('the item', () => (told(other).at(-1) as { op?: string } | undefined)?.op === 'stream-item');
-    expect(told(other).at(-1)).toMatchObject({ op: 'stream-item', value: 0 });
+    const item = (): unknown => told(other).find((message) => opOf(message) === 'stream-item');
+    await stage.until('the item', () => item() !== undefined);
+    expect(item()).toMatchObject({ value: 0 });
   });
 
   it('ends a stream with an error instead of dropping its items, and its actor keeps running', async () => {
