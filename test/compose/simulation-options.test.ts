@@ -55,6 +55,20 @@ describe('invariants', () => {
     expect(outcome?.violation?.states.every(({ state }) => /^\{count: \d+\}$/.test(state))).toBe(true);
   });
 
+  it('are checked while a member has not stored its initial state', async () => {
+    const simulated = simulation(counting, UNIQUE_IDS, {
+      nodes: 3,
+      script: (world) => world.crash('n3'),
+      invariants: {
+        'n3 is up or no other has counted': ([n1, n2, n3]) =>
+          n3?.isUp === true || n3?.state.count !== 0 || (n1?.state.count === 0 && n2?.state.count === 0),
+      },
+    });
+    expect((await outcomesOf(simulated, 8)).map(({ violation }) => violation?.property)).toEqual(
+      Array(8).fill('n3 is up or no other has counted'),
+    );
+  });
+
   it('are explored, with the same states in the trace', () => {
     const { violation } = explore(below(1));
     expect(violation?.property).toBe('counts stay low');
@@ -72,6 +86,28 @@ describe('invariants', () => {
       invariants: { 'lists stay short': (members) => members.every(({ state }) => state.length < 2) },
     });
     expect(await violationOf(short, 3)).toContain('lists stay short');
+  });
+
+  it("get only the states of a table's latest version", async () => {
+    const v1 = replicated({
+      init: () => ({ euros: 0 }),
+      on: { deposit: (state, euros: number) => (state.euros += euros) },
+    });
+    const v2 = replicated({
+      version: 2,
+      previous: v1,
+      migrate: ({ euros }) => ({ cents: euros * 100 }),
+      init: () => ({ cents: 0 }),
+      on: { deposit: (state, euros: number) => (state.cents += euros * 100) / 100 },
+    });
+    const centsBelow = (most: number) =>
+      simulation(v2, behavesLike(v2, { deposit: (n) => n }), {
+        nodes: 3,
+        safetyTicks: 1_000,
+        invariants: { 'few cents': (members) => members.every(({ state }) => state.cents < most) },
+      });
+    expect(await violationOf(centsBelow(Infinity), 1)).toBeUndefined();
+    expect(await violationOf(centsBelow(100), 1)).toContain('few cents');
   });
 
   it('get the volatile state', async () => {

@@ -108,6 +108,35 @@ it('a name that only upon has is a handler', () => {
   expect([network.ask('relay', n3), network.ask('relay', n3)]).toEqual([{ value: 0 }, { value: 1 }]);
 });
 
+describe('a name in upon that resembles a handler or a part', () => {
+  const bell = protocol({ indicates: (): string => 'ring', on: {} });
+  const define = (name: string, more: object = {}) =>
+    protocol({
+      uses: { doorbell: bell },
+      init: () => ({}),
+      reads: { get() {} },
+      writes: { request() {} },
+      upon: { [name]: () => {} },
+      on: {},
+      ...more,
+    } as never);
+
+  it.each(['requst', 'requests', 'reqeust', 'Request', 'reqwest', 'dorbel'])('is rejected: %s', (name) => {
+    expect(() => define(name)).toThrow(`mentions '${name}' in 'upon', and that name resembles`);
+  });
+
+  it('is a handler if a generator mentions it, if it is declared, or if the other has its generator', () => {
+    const on = { all: ({ local }: { local: { requests(): unknown } }) => local.requests() };
+    expect(new Network(define('requests', { on })).ask('all')).toHaveProperty('value');
+    expect(() => define('requests', { reads: { requests() {} } })).not.toThrow();
+    expect(() => define('requests', { upon: { request() {}, requests() {} } })).not.toThrow();
+  });
+
+  it.each(['set', 'reply', 'requestVote'])('does not include %s', (name) => {
+    expect(() => define(name)).not.toThrow();
+  });
+});
+
 describe('OutcomeUnknown', () => {
   const doubtful = protocol({
     init: () => ({ count: 0 }),

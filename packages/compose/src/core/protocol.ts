@@ -32,6 +32,7 @@ import {
   SAVE,
 } from './handlers.ts';
 import { isMessage, pagesOf } from './messages.ts';
+import { rejectMisspelledNames } from './misspelled.ts';
 import { ABANDON, checkParts, routeToPart, stepPart } from './parts.ts';
 import type { Call, Calls, Held, Member, MemberState, Part, Program, Protocol, Step, Stored } from './state.ts';
 import { type OwnCore, withStoredParts } from './stored-parts.ts';
@@ -140,7 +141,8 @@ export function protocol<
   }
   const code = checksumOf(`${Object.entries(writes)}`);
   const handlers: Record<string, unknown> = { ...reads, ...writes, ...volatileWrites };
-  for (const name of Object.keys(upon ?? {})) if (!has(parts, name) && !has(handlers, name)) handlers[name] = noResult;
+  const declared = [...Object.keys(handlers), ...Object.keys(parts)];
+  for (const name of Object.keys(upon ?? {})) if (!declared.includes(name)) handlers[name] = noResult;
   const [hosts, stopping] = [new WeakMap(), new WeakSet()];
   const generators = { upon, start, on, timers };
   const { indicates } = definition;
@@ -157,6 +159,7 @@ export function protocol<
     stopping,
   } as unknown as Program;
   checkReactions(program);
+  rejectMisspelledNames(program, declared);
   const core: OwnCore = {
     name,
     rejectsOlderCopy: true,

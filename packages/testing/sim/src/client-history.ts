@@ -17,6 +17,7 @@ import {
 } from '@troupe/check';
 import { type CoreShape, labelOf, type RequestId, TroupeError } from '@troupe/protocol';
 import type { Observer, Occurrence } from './index.ts';
+import { reportProgress } from './run/pulse.ts';
 
 /** The recorded operations of a run. It is plain data, so both the simulator and the explorer can use it. */
 export interface ClientHistory {
@@ -90,7 +91,12 @@ export function explained<State, Input, Output>(
   model: Model<State, Input, Output>,
   bytes = CHECK_BYTES,
 ): true | string {
-  const result = checkLinearizability(history, model, { bytes });
+  // The search reads its clock regularly. It is limited by memory, so that its verdict does not depend on the time.
+  const now = (): number => {
+    reportProgress();
+    return 0;
+  };
+  const result = checkLinearizability(history, model, { bytes, milliseconds: Infinity, now });
   if (result.verdict === 'ok') return true;
   if (result.verdict === 'illegal') return reportLinearizability(history, model, result).lines.join('\n');
   throw new TroupeError(

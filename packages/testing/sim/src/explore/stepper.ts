@@ -255,13 +255,17 @@ const keyOf = <S extends CoreShape>({ situation, failure }: NodeState<S>): strin
 
 function nodeLayoutOf<S extends CoreShape>({ situation, failure }: NodeState<S>): string {
   const { isUp, driver, durable, unsynced, commands, results } = situation;
-  const parts = [driver.state, durable, ...(isUp ? [unsynced, commands, results] : [])];
+  const parts = [driver.state, durable, ...(isUp ? [driver.gate.held, unsynced, commands, results] : [])];
   return failure === undefined ? parts.map((part) => layoutOf(part)).join() : '';
 }
 
-/** Objects that are shared within the state, or within the durable state, stay shared, as they do in a real node. */
-function draftOf<S extends CoreShape>({ driver: { state, ...driven }, durable, ...rest }: Situation<S>): Draft<S> {
-  const driver = { ...clonePlain(driven), state: copyValue(state) };
+/** Objects that are shared within the state, the durable state or a waiting message stay shared, as they do in a real node. */
+function draftOf<S extends CoreShape>({
+  driver: { state, gate, ...driven },
+  durable,
+  ...rest
+}: Situation<S>): Draft<S> {
+  const driver = { ...clonePlain(driven), state: copyValue(state), gate: copyValue(gate) };
   return { ...clonePlain(rest), driver, durable: copyValue(durable) } as Draft<S>;
 }
 

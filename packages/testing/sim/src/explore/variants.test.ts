@@ -89,3 +89,46 @@ it.each(['n2', 'n3'])('keeps the objects that a message from %s has shared', (sh
   const always = { 'b stays 0': ({ nodes }: State) => !nodes[0].state.b?.count };
   expect(twoSenders(() => ({}), receive, { always }).verdict).toBe('violated');
 });
+
+describe('a message that waits for a record', () => {
+  /** n1 collects the two senders in a Set, and passes the result of `build` on once a record is durable. */
+  const forwarding = (build: (senders: Set<string>) => State, isRight: (received: State) => boolean) =>
+    twoSenders(
+      () => ({}),
+      () => {},
+      {
+        core: {
+          name: 'forwarding',
+          init: () => ({ senders: new Set(), isRight: true }),
+          fold: () => true,
+          step(state, event, out) {
+            if (event.kind === 'request') out.send(nodeId('n1'), 'hello');
+            if (event.kind !== 'message') return;
+            if (event.message !== 'hello') state.isRight = isRight(event.message);
+            else if (state.senders.add(event.from).size === 2) {
+              out.persist('record', true);
+              out.send(nodeId('n2'), build(state.senders), 'record');
+              state.senders = new Set();
+            }
+          },
+        },
+        always: { right: ({ nodes }) => nodes[1]?.state.isRight },
+      },
+    );
+
+  it.each(['n2,n3', 'n3,n2'])('keeps the order %s', (order) => {
+    const { violation } = forwarding(
+      (senders) => senders,
+      (senders) => [...senders].join() !== order,
+    );
+    expect(violation?.property).toBe('right');
+  });
+
+  it('keeps its shared objects', () => {
+    const { violation } = forwarding(
+      () => Array(2).fill({}),
+      ([a, b]) => a !== b,
+    );
+    expect(violation?.property).toBe('right');
+  });
+});

@@ -67,6 +67,18 @@ export class Pulse {
   }
 }
 
+let threadPulse: Pulse | undefined;
+
+/** Makes a pulse the one that `reportProgress` updates in this thread. */
+export function setThreadPulse(pulse: Pulse): void {
+  threadPulse = pulse;
+}
+
+/** Keeps a long computation that has its own limit from being terminated as an infinite loop. */
+export function reportProgress(): void {
+  threadPulse?.beat();
+}
+
 /** Updates the heartbeat on every event. */
 export class PulsingChooser extends DelegatingChooser {
   readonly #pulse: Pulse;

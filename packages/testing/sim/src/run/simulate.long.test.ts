@@ -53,6 +53,11 @@ describe('seeds in worker threads', () => {
     expect(shrunk).toBeUndefined();
   });
 
+  it('does not take a long linearizability check for a handler that hangs', async () => {
+    const report = await simulate(options('checks slowly', { stallMilliseconds: 750, seeds: 1 }));
+    expect(report).toMatchObject({ found: undefined, tally: { seeds: 1 } });
+  });
+
   it('terminates a handler that allocates without bound, and names the event', async () => {
     const { found } = await simulate(options('greedy', { heapMegabytes: 64, workers: 1 }));
     expect(found?.violation).toMatchObject({ kind: 'error', property: 'TROUPE_SIM_MEMORY' });

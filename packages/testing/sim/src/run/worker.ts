@@ -14,7 +14,7 @@ import { type RunOutcome, setupFailure, type Violation } from '../outcome.ts';
 import { type TracedEvent, Tracer } from '../trace.ts';
 import { findMutation, firstDifference, nondeterministic } from './determinism.ts';
 import { flushLogs, quietly } from './logs.ts';
-import { Pulse, PulsingChooser } from './pulse.ts';
+import { Pulse, PulsingChooser, setThreadPulse } from './pulse.ts';
 import type { ExploreBounds, ExploreWatch, Runnable } from './runnable.ts';
 import { type Found, runSeeds, type Tally } from './seeds.ts';
 import { shrink } from './shrink.ts';
@@ -85,6 +85,7 @@ export interface SimulationWorker {
 
 const { loader, argument, strategy, pulse: memory, isCareful } = workerData as WorkerSetup;
 const pulse = new Pulse(memory);
+setThreadPulse(pulse);
 // The guards stay installed. This thread only simulates, and installing them per run would slow short runs a lot.
 guardCores();
 const loaded = import(loader).then((module: Loader) => module.load(argument));

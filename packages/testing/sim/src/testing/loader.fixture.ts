@@ -1,5 +1,7 @@
 /** Loads simulations by name for the sandbox tests, including ones that hang, exhaust memory or exit. */
 import { workerData } from 'node:worker_threads';
+import { historyOf } from '@troupe/check';
+import { explained } from '../client-history.ts';
 import { coreRunnable, type Runnable } from '../run/runnable.ts';
 import type { Simulation } from '../simulation.ts';
 import { type Mutex, mutexSimulation } from './mutual-exclusion.fixture.ts';
@@ -79,6 +81,8 @@ export function load(argument: unknown): Promise<Runnable> {
       const always = { soon: () => Promise.resolve(true) } as unknown as NonNullable<typeof simulation.always>;
       return Promise.resolve(coreRunnable({ ...simulation, always }));
     }
+    case 'checks slowly':
+      return Promise.resolve(coreRunnable({ ...simulation, finally: { linearizable: checkSlowly } }));
     case 'malformed':
       return Promise.resolve(coreRunnable({ ...simulation, nodes: 0 }));
     case 'loops at load':
@@ -88,6 +92,20 @@ export function load(argument: unknown): Promise<Runnable> {
     default:
       return Promise.reject(new Error(`no such simulation: ${String(argument)}`));
   }
+}
+
+/** Computes for a few seconds, in many short steps of a model. */
+function checkSlowly(): true | string {
+  const events = Array.from({ length: 1_000 }, () => [
+    { type: 'invoke' as const, process: 0, input: null },
+    { type: 'ok' as const, process: 0, output: null },
+  ]);
+  const step = (state: number): number => {
+    let next = state;
+    for (let round = 0; round < 400_000; round++) next = Math.sqrt(next + round);
+    return next;
+  };
+  return explained(historyOf(events.flat()), { name: 'slow', init: () => 0, step });
 }
 
 function onGrant<O>(simulation: Simulation<Mutex, O>, act: () => void): Simulation<Mutex, O> {
