@@ -46,6 +46,7 @@ const ROWS: readonly Row[] = [
   { title: 'Raft, 256 concurrent puts to disk', suite: 'raft', workloads: ['put-durable-256'], peers: HASHICORP },
   { title: 'Raft, 256 puts in memory', suite: 'raft', workloads: ['put-memory-256'], peers: HASHICORP },
   { title: 'Raft, sequential puts in memory', suite: 'raft', workloads: ['put-memory-1'], peers: HASHICORP },
+  { title: 'Raft, 16 puts of real JSON to disk', suite: 'raft', workloads: ['put-real-json'], peers: ['etcd'] },
   { title: 'PBFT, 256 commands in memory', suite: 'pbft', workloads: ['mac-256'], peers: ['raft'] },
   { title: 'DHT, 64 concurrent writes to disk', suite: 'dht', workloads: ['put-durable-64'], peers: ['redis'] },
   { title: 'DHT, one read from shared memory', suite: 'dht', workloads: ['get-1'], peers: ['redis'] },
@@ -66,6 +67,7 @@ const PEERS: Readonly<Record<string, string>> = {
   hashicorp: 'hashicorp/raft',
   'hashicorp:packed': 'with added batching',
   raft: "Troupe's Raft",
+  etcd: `etcd ${SOCKETS_MARK}`,
   redis: `Redis ${SOCKETS_MARK}`,
 };
 
