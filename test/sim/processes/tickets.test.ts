@@ -9,7 +9,7 @@ simTest('a counter that waits for its write issues no ticket twice', { seeds: re
 it('a planted bug is found, shrunk to a few calls, and drawn without internal traffic', {
   timeout: 120_000,
 }, async () => {
-  const report = await runSeeds({ seeds: 50, workers: 1, bug: 'early-answer' }, TICKETS).then(
+  const report = await runSeeds({ from: 6, seeds: 50, workers: 1, bug: 'early-answer' }, TICKETS).then(
     () => 'no violation',
     (error: Error) => error.message,
   );
