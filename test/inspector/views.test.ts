@@ -8,6 +8,7 @@ import * as raft from 'troupe/raft';
 import * as saga from 'troupe/saga';
 import * as workflow from 'troupe/workflow';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import { inspected } from './fixtures/client.ts';
 import {
   Box,
@@ -37,6 +38,7 @@ describe('the actors', () => {
     const spawn = (name: string) => system.spawn(Box, 0, { name, shutdown: 0 });
     const [deep, flaky, busy] = [await spawn('deep'), await spawn('flaky'), await spawn('busy')];
     await Promise.all(Array.from({ length: 9_000 }, (_, index) => spawn(`idle-${index}`)));
+    withLeftovers(system);
     for (let count = 0; count < 4; count++) deep.tell.wait();
     await flaky.ask.fail('oops').catch(() => {});
     await flaky.ask.touch('');
@@ -208,7 +210,9 @@ describe('stored data', () => {
     const options = { node: 'main', storage: 'memory', env: { password: '' }, finishedMax: 1_100 } as const;
     const trips = await saga.start(system, { saga: Trip, ...options });
     const ids = Array.from({ length: 1_100 }, (_, index) => String(1_000 + index));
-    await Promise.all(ids.map((id) => trips.run({ city: 'Oslo' }, { id })));
+    // The saga that finishes first is forgotten first.
+    await trips.run({ city: 'Oslo' }, { id: '1000' });
+    await Promise.all(ids.slice(1).map((id) => trips.run({ city: 'Oslo' }, { id })));
     expect(await get('runs', { kind: 'saga', name: 'Trip' })).toMatchObject({ next: '1049' });
     await trips.run({ city: 'Rome' }, { id: 'new' });
     expect((await trips.list()).map(({ id }) => id)).toEqual([...ids.slice(1), 'new']);
