@@ -1,3 +1,5 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { ticks } from '@troupe/protocol';
 import { type LogIndex, plainFromBytes, plainToBytes, type SessionResult } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
@@ -64,3 +66,8 @@ describe.each([
     expect(values).toEqual([4, 5].map((sequence) => commandOf(sequence)));
   });
 });
+
+it('stores and compares values in a program that defines no group, such as a simulation', () => {
+  const output = execFileSync(process.execPath, [join(import.meta.dirname, 'lone-member.fixture.ts')]);
+  expect(JSON.parse(output.toString())).toEqual([true, true, true, true, true]);
+}, 30_000);

@@ -43,7 +43,7 @@ export function supplyValueCodec(codec: ValueCodec): void {
   supplied = codec;
 }
 
-/** Returns the codec. Every definition of a group has supplied it. */
+/** Returns the codec. It is needed only under the message rule, or for an instance that its supplier has created. */
 export const valueCodec = (): ValueCodec => assertDefined(supplied, 'the codec of stored values');
 
 /** Returns a new copy of the value that an `EncodedValue` holds, or any other value as it is. @throws TROUPE_FRAME_MALFORMED */

@@ -17,8 +17,10 @@ let isInForce = false;
 /** Whether the call that is being applied follows the message rule. */
 export const followsMessageRule = (): boolean => isInForce;
 
-/** Runs `apply(first, second)` under the message rule. */
+/** Runs `apply(first, second)` under the message rule. The caller must have supplied the codec. */
 export function underMessageRule<A, B, Result>(apply: (first: A, second: B) => Result, first: A, second: B): Result {
+  // Assert it here, because the machine takes any failure of the codec for a bad value.
+  valueCodec();
   const outer = isInForce;
   isInForce = true;
   try {
