@@ -60,6 +60,9 @@ describe('a PBFT handle', () => {
       2,
     ]);
     await expect(handle.propose('throw')).rejects.toThrow('no such account');
+    for (const command of ['throw', 'function'] as const)
+      await expect(handle.propose(command)).rejects.toMatchObject({ kind: 'outcome-unknown' });
+    await expect(handle.read(-1)).rejects.toMatchObject({ code: 'TROUPE_PBFT_MACHINE_FAILED', kind: 'failed' });
     await expect(handle.propose('list', { timeout: -1 })).rejects.toMatchObject(code('TROUPE_OPTION_INVALID'));
   });
 

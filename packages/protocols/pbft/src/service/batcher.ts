@@ -309,5 +309,8 @@ function sessionEnded(outcome: PbftOutcome): Error {
 
 function machineFailed(kind: string, { message, isSealed }: Failure): Error {
   if (isSealed) return serviceError('TROUPE_PBFT_SEALED', message);
-  return serviceError('TROUPE_PBFT_MACHINE_FAILED', `The machine failed on a ${kind}: ${message}`, { reason: message });
+  // The changes that `apply` has made are not undone.
+  const errorKind = kind === 'command' ? 'outcome-unknown' : undefined;
+  const text = `The machine failed on a ${kind}: ${message}`;
+  return serviceError('TROUPE_PBFT_MACHINE_FAILED', text, { reason: message }, undefined, errorKind);
 }

@@ -18,7 +18,7 @@ export const PBFT_SERVICE_ERRORS = {
   TROUPE_PBFT_NOT_PLAIN_DATA:
     'A command or query holds a value that cannot be stored, such as a function, a ref or an instance of an unregistered class. Nothing was sent. The message has its path.',
   TROUPE_PBFT_MACHINE_FAILED:
-    "The machine's `apply` or `query` threw, or returned a value that is too large or cannot be stored. A command may have changed the state. Fix the machine.",
+    "The machine's `apply` or `query` threw, or returned a value that is too large or cannot be stored. A command may have changed the state, so its error has the kind `outcome-unknown`. Fix the machine.",
   TROUPE_PBFT_UNAVAILABLE:
     'The call timed out and had no effect. More than f replicas may be down, or a view change is in progress. It is safe to retry.',
   TROUPE_PBFT_OUTCOME_UNKNOWN:
