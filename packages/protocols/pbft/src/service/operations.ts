@@ -76,6 +76,13 @@ export function decodeOperation(data: Uint8Array, onRule?: (rule: number) => voi
   return isWhole && values.length <= CALLS_PER_OPERATION_MAX ? values : [];
 }
 
+/** Returns whether an operation follows the message rule, without decoding it. */
+export function hasMessageRule(data: Uint8Array): boolean {
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
+  if (bytes[0] === Encoding.TextBlock) return bytes.toString('latin1', 1, 4) === `[${Rule.Message},`;
+  return bytes[0] === Encoding.BinaryBlock && bytes.length > 8 && bytes.readDoubleLE(1) === Rule.Message;
+}
+
 /**
  * Calls `run` for each command or query of an operation, under the operation's rule, and encodes the results.
  *
