@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { ticks } from '@troupe/protocol';
 import { type LogIndex, plainFromBytes, plainToBytes, type SessionResult } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
-import { BlockReader, BlockWriter } from './block.ts';
+import { BlockReader, BlockWriter, hasTrailer } from './block.ts';
 import { memberMachine } from './member-machine.ts';
 
 const machine = memberMachine<number[], number | string, null, number, number[]>(
@@ -58,6 +58,10 @@ describe.each([
   it('apply on arrival without a trailer, as in the logs of release 0.8', () => {
     const apply = session();
     expect([apply([2, 3]), apply([0, 1])].flat()).toEqual([1, 2, 3, 4]);
+  });
+
+  it('show whether they have a trailer before they are decoded', () => {
+    expect([blockOf([4, 5], 0), blockOf([4, 5])].map(hasTrailer)).toEqual([true, false]);
   });
 
   it('reach a reader that knows no trailers', () => {
