@@ -142,6 +142,13 @@ describe('in virtual time', () => {
     expect(await asked).toBe('TROUPE_DEAD_REF');
   });
 
+  it('reports discarded tells to the caller of a disposal, and not as an unhandled rejection', async () => {
+    const system = testSystem();
+    const ref = await waiter(system);
+    for (let n = 0; n < 3; n++) ref.tell.sleep(60_000);
+    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 2 } });
+  });
+
   it('does not wait for an actor that is waiting for the caller of the stop', async () => {
     await using system = testSystem();
     const hooks = counter();

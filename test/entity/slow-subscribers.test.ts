@@ -6,6 +6,7 @@ import { defineEntity, startEntities } from 'troupe/entity';
 import { nats } from 'troupe/nats';
 import { RandomChooser, type SimulatedProcess } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import { repetitions } from '../repetitions.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { start, watch } from './fixtures/kit.ts';
@@ -178,7 +179,7 @@ async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise
         async ({ system }) => void (await (await system.spawn(Reader, habits, options)).ask.taken()),
       );
     }
-    const stopB = () => world.call('b', ({ system }) => system[Symbol.asyncDispose](), LONG);
+    const stopB = () => world.call('b', ({ system }) => withLeftovers(system)[Symbol.asyncDispose](), LONG);
     result = await world.call(
       'a',
       async ({ system, sleep }) => {
@@ -463,6 +464,7 @@ describe('a subscriber that is behind', () => {
 
   it('fails the tells that exceed the last limit, and reports each', async () => {
     const { system, feed, after } = await stalled(FOREVER);
+    withLeftovers(system);
     for (let n = 0; n < 1_000; n++) feed.tell.heavy();
     const sent = Number(await after(1_000, feed.ask.sent()));
     expect(sent).toBeLessThan(1_000);
@@ -471,6 +473,7 @@ describe('a subscriber that is behind', () => {
 
   it.each(['close', 'drain'] as const)('does not make a %s lose the tells that were accepted', async (stop) => {
     const { system, feed, entities, disk, after } = await stalled(FOREVER);
+    withLeftovers(system);
     for (let n = 0; n < 400; n++) feed.tell.heavy();
     feed.tell.touch();
     await system.advance(1_000);
