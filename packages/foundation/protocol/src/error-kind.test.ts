@@ -12,7 +12,7 @@ it.each([
   ['TROUPE_MAILBOX_FULL', 'overloaded'],
   ['TROUPE_STORAGE_FULL', 'failed'],
   ['TROUPE_RAFT_COMMAND_MALFORMED', 'invalid'],
-  ['TROUPE_RAFT_RESULT_MALFORMED', 'failed'],
+  ['TROUPE_RAFT_RESULT_MALFORMED', 'outcome-unknown'],
 ] as const)('%s has the kind %s', (code, kind) => {
   const error = new TroupeError(code, 'text');
   expect(error.kind).toBe(kind);

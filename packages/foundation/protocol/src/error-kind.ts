@@ -26,8 +26,8 @@ export type ErrorKind =
 
 /** The endings of the codes of each kind. The first match counts, and a code without a match is `failed`. */
 const ENDINGS: readonly (readonly [ErrorKind, string])[] = [
-  ['failed', 'STEP_TIMEOUT RECORD_MALFORMED RESULT_MALFORMED SNAPSHOT_MALFORMED CONTROL_MALFORMED CORE_OVERLOADED'],
-  ['outcome-unknown', 'OUTCOME_UNKNOWN ABANDONED ASK_LOST NODE_DOWN COMPUTE_LOST'],
+  ['failed', 'STEP_TIMEOUT RECORD_MALFORMED SNAPSHOT_MALFORMED CONTROL_MALFORMED CORE_OVERLOADED'],
+  ['outcome-unknown', 'OUTCOME_UNKNOWN ABANDONED ASK_LOST NODE_DOWN COMPUTE_LOST RESULT_MALFORMED'],
   ['cancelled', 'CANCELLED'],
   ['timeout', 'TIMEOUT'],
   ['unavailable', 'UNAVAILABLE UNREACHABLE NO_LEADER NO_ROUTEE PARTITIONED DISK_FAILED GROUP_INCOMPLETE'],

@@ -46,7 +46,9 @@ export class ClientErrors {
     data: Readonly<Record<string, unknown>> = {},
     cause?: unknown,
   ): TroupeError {
-    return createError(this.codes[kind], message, data, cause);
+    // The command has been applied, and Paxos uses the same code for a query that has failed.
+    const errorKind = kind === 'resultMalformed' ? 'outcome-unknown' : undefined;
+    return createError(this.codes[kind], message, data, cause, errorKind);
   }
 
   cancelled(signal: AbortSignal | undefined): TroupeError {
