@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path';
+import { moduleHashes } from '@troupe/replication/internal';
 import { bundleError } from './errors.ts';
 import { owningPackage } from './owning-package.ts';
 import { SourceEditor } from './source-editor.ts';
@@ -15,6 +16,8 @@ export interface Build {
   readonly usesStubs: boolean;
   /** Adds a thread module to the build, and returns its output path. */
   add(source: string): string;
+  /** Makes a change of another file repeat this transform. */
+  watch?(source: string): void;
 }
 
 const MODULE_URL = String.raw`new URL\(\s*(' *'),\s*import\.meta\.url,?\s*\)`;
@@ -42,6 +45,7 @@ class Rewriter {
   readonly #build: Build;
   /** Function declarations to append. They are hoisted, so the existing lines do not move. */
   readonly #functions = new Set<string>();
+  #hashes: string | undefined;
 
   constructor(code: string, file: string, build: Build) {
     this.#editor = new SourceEditor(code, file.endsWith('x'));
@@ -54,7 +58,7 @@ class Rewriter {
     this.#editor.replace(new RegExp(`(?<=${URL_OPTION})${MODULE_URL}`), (literal) =>
       this.#url(literal, this.#build.usesStubs),
     );
-    this.#editor.replace(/(?<=\(\s*)import\.meta(?=\s*,)/, () => this.#meta());
+    this.#editor.replace(/(?<=\(\s*)import\.meta(?=\s*,)/, () => this.#meta(true));
   }
 
   troupe(): void {
@@ -89,10 +93,19 @@ class Rewriter {
     return code && [code, ...this.#functions, resolverCode(this.#build.chunkUrl), ''].join('\n');
   }
 
-  #meta(): string {
+  #meta(isApplication = false): string {
     const path = JSON.stringify(this.#build.add(this.#file));
-    this.#functions.add(`function $troupeId() { return { url: $troupeFile(${path}).href }; }`);
+    this.#hashes ??= JSON.stringify(isApplication ? this.#hashSource() : 0);
+    const meta = `{ url: $troupeFile(${path}).href, hashes: ${JSON.stringify(this.#hashes)} }`;
+    this.#functions.add(`function $troupeId() { return ${meta}; }`);
     return '$troupeId()';
+  }
+
+  /** The fingerprints of replicated handlers come from the source files, so minifying does not change them. */
+  #hashSource(): unknown {
+    const { hashes, files } = moduleHashes(this.#file);
+    for (const file of files.keys()) this.#build.watch?.(file);
+    return hashes;
   }
 
   /** Returns an expression for the URL of the module that a string literal names. */

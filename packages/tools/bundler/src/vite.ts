@@ -26,7 +26,8 @@ export function viteHooks(): Partial<UnpluginOptions> {
           if (modules.sources.size > size) this.emitFile({ type: 'chunk', id, fileName, preserveSignature: 'strict' });
           return fileName;
         };
-        const code = rewrite(source, file, { chunkUrl: '$troupeChunk', usesStubs: false, add });
+        const watch = (id: string): void => this.addWatchFile(id);
+        const code = rewrite(source, file, { chunkUrl: '$troupeChunk', usesStubs: false, add, watch });
         return code === undefined ? undefined : { code, map: null };
       },
       renderStart({ format }) {

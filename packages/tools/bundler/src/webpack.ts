@@ -27,7 +27,8 @@ export function webpackHooks(compiler: WebpackCompiler): Partial<UnpluginOptions
         info[LISTED] = [...(info[LISTED] ?? []), source];
         return outputPath(source, compiler.context);
       };
-      return rewrite(code, file, { chunkUrl: CHUNK_URL, usesStubs: true, add });
+      const watch = (source: string): void => this.addWatchFile(source);
+      return rewrite(code, file, { chunkUrl: CHUNK_URL, usesStubs: true, add, watch });
     },
     webpack() {
       compiler.hooks.finishMake.tapPromise('troupe', addThreads);
