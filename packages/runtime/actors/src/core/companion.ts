@@ -4,6 +4,8 @@ export interface Companion {
   answer(request: unknown): object | undefined;
   /** Called after the machine has executed a command. */
   onApplied(command: unknown, result: unknown): void;
+  /** Whether the member must drop its messages to and from this peer for now. */
+  excludes?: ((peer: string) => boolean) | undefined;
   /** @param failure what a step of the core or its machine threw, if that has ended the member */
   stop(failure?: unknown): void;
 }

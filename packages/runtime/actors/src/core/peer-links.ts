@@ -39,6 +39,8 @@ export class PeerLinks {
   lost = 0;
   /** Set by the inspector. The member then drops all messages to and from its peers. */
   isIsolated = false;
+  /** See `Companion.excludes`. */
+  excludes: ((peer: NodeId) => boolean) | undefined = undefined;
   private readonly ctx: Context;
   private readonly self: NodeId;
   private readonly table: Peers;
@@ -61,7 +63,7 @@ export class PeerLinks {
   }
 
   isCut(peer: NodeId): boolean {
-    return this.isIsolated && peer !== this.self;
+    return peer !== this.self && (this.isIsolated || this.excludes?.(peer) === true);
   }
 
   send(to: NodeId, message: unknown): void {
