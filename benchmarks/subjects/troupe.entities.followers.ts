@@ -11,6 +11,7 @@ export const boardFollowers = (name: 'fan-out-1000' | 'view-1000', cards: number
   followersBench(name, SERVER, [String(cards)], async (url, authorization, signal) => {
     const { follow } = createClient<typeof gateway>({
       url: `${url}/api`,
+      user: authorization,
       headers: { authorization },
     }).board('team');
     if (name === 'view-1000') {

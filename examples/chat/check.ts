@@ -1,5 +1,6 @@
 /** Posts and follows messages from a script, while the server is killed with SIGKILL and started again. */
 import assert from 'node:assert/strict';
+import { hash } from 'node:crypto';
 import { mkdtempDisposableSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ export async function check(): Promise<void> {
   await using first = await startServer(directory.path);
   const client = createClient<Api>({
     url: `${first.url}api`,
+    user: hash('sha256', 'secret').slice(0, 32),
     headers: { authorization: 'secret' },
     timeout: 120_000,
   });

@@ -21,6 +21,7 @@ export async function check(count: number): Promise<void> {
   await using first = await startServer(directory.path, '0', MAIN);
   const { ask, follow } = createClient<Api>({
     url: `${first.url}api`,
+    user: null,
     timeout: 120_000,
   }).conversations('demo');
   for (let from = 0; from < count; from += PAGE) {

@@ -15,8 +15,12 @@ afterAll(() => release?.[Symbol.dispose]());
 const pathsOf = (pattern: string, exclude: string[] = []): string[] =>
   release === undefined ? [] : globSync(pattern, { cwd: release.path, exclude }).sort();
 
-/** The upgrade steps that the examples need, as a file, a text in it, and its replacement. */
-const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [];
+/** The upgrade steps that the manual and the examples need, as a file, a text in it, and its replacement. */
+const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [
+  ['docs/guides/web.md', '  headers: () =>', "  user: 'ann',\n  headers: () =>"],
+  ['examples/chat/check.ts', '    timeout: 120_000,', '    user: null,\n    timeout: 120_000,'],
+  ['examples/conversation/check.ts', '    timeout: 120_000,', '    user: null,\n    timeout: 120_000,'],
+];
 
 /** Reads a file of the release, and takes its upgrade steps. */
 function read(path: string) {
@@ -33,7 +37,8 @@ function expectToPass(main: string): void {
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   using folder = mkdtempDisposableSync(join(ROOT, 'dist', 'previous-'));
   cpSync(join(release?.path ?? '', 'examples'), join(folder.path, 'examples'), { recursive: true });
-  for (const [path] of UPGRADE_STEPS) writeFileSync(join(folder.path, path), read(path).text);
+  for (const [path] of UPGRADE_STEPS.filter(([each]) => each.startsWith('examples/')))
+    writeFileSync(join(folder.path, path), read(path).text);
   // Some examples read these.
   cpSync(join(ROOT, 'docs'), join(folder.path, 'docs'), { recursive: true });
   for (const name of ['packages', 'scripts']) symlinkSync(join(ROOT, name), join(folder.path, name), 'junction');

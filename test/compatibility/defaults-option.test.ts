@@ -12,7 +12,7 @@ type Defaults = 'recommended' | '0.4';
 const USES: Record<string, (defaults: Defaults) => Promise<unknown>> = {
   createSystem: async (defaults) => (await createSystem({ defaults, nodes: 'inline' }))[Symbol.asyncDispose](),
   testSystem: async (defaults) => testSystem({ defaults })[Symbol.asyncDispose](),
-  createClient: async (defaults) => void createClient({ defaults, url: 'http://localhost/api' }),
+  createClient: async (defaults) => void createClient({ defaults, url: 'http://localhost/api', user: null }),
   defineBenchmark: async (defaults) => defineBenchmark({ defaults, setup() {}, run() {} }),
   'a simulation of processes': (defaults) => simulateProcesses({ defaults, processes: { a() {} } }, async () => {}),
   'raft.restore': (defaults) =>

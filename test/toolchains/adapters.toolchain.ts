@@ -27,7 +27,7 @@ const FILES = {
         return { counter: { add: counter.ask('add'), count: counter.view('count') } };
       },
     });
-    const { ask, follow } = createClient<typeof gateway>({ url: 'http://localhost/api', headers: {}, fetch: gateway.fetch }).counter('a');
+    const { ask, follow } = createClient<typeof gateway>({ url: 'http://localhost/api', user: null, fetch: gateway.fetch }).counter('a');
     const added: number = await ask.add();
     for await (const count of follow.count()) {
       console.log(added + count);

@@ -15,7 +15,7 @@ interface Api {
 }
 
 const GUIDE = readFileSync(join(ROOT, 'docs/guides/web-frameworks.md'), 'utf8');
-const COMMON = ['@orpc/server@1', '@orpc/openapi@1', '@orpc/client@1', 'typescript@5', '@types/node@26'];
+const COMMON = ['@orpc/client@2', 'typescript@5', '@types/node@26'];
 
 /** Returns the backend and one more file of the guide. */
 const recipe = (name: string): Files =>
@@ -41,7 +41,7 @@ async function useServer({ folder }: Project, args: readonly string[], count: nu
   const server = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'ignore', 'inherit'] });
   onTestFinished(() => void server.kill('SIGKILL'));
   const [url, headers] = [`http://127.0.0.1:${port}/api`, { authorization: 'Bearer demo' }];
-  const { ask, follow } = createClient<Api>({ url, headers, timeout: 200_000 }).counter('ann');
+  const { ask, follow } = createClient<Api>({ url, user: 'ann', headers, timeout: 200_000 }).counter('ann');
   const counts = follow.count();
   expect((await counts.next()).value).toBe(count);
   expect(await ask.add()).toBe(count + 1);

@@ -10,7 +10,7 @@ import { repetitions } from '../repetitions.ts';
 import type { Api } from './api.fixture.ts';
 import { readUntil } from './server.fixture.ts';
 
-const PATH = '/api/rpc/v1/session';
+const PATH = '/api/room/v2/rpc';
 const SEEDS = [...Array(repetitions(8)).keys()];
 const LOG = { id: 1, verb: 'follow', group: 'room', name: 'events', key: 'a', input: [[{}], []] };
 const FRAME = { session: 's', serial: 1, received: 0, hold: 0, operations: [LOG], closed: [], paused: [] };
@@ -30,7 +30,7 @@ beforeAll(async () => {
   for (const stream of [child.stdout, child.stderr]) stream?.on('data', (text) => (output += text));
   [port] = await once(child, 'message');
   const url = `http://127.0.0.1:${port}/api`;
-  room = createClient<Api>({ url, headers: { authorization: 'ann' } }).room('a');
+  room = createClient<Api>({ url, user: 'ann', headers: { authorization: 'ann' } }).room('a');
   tokens = room.follow.tokens();
   await room.ask.echo('');
 }, 120_000);
@@ -80,8 +80,8 @@ it.each(SEEDS)('rejects malformed frames: seed %i', async (seed) => {
   const pick = picker(seed);
   for (let step = 0; step < 25; step++) {
     const json = pick(
-      frameWith({ [pick(...Object.keys(FRAME), 'home', 'owner')]: pick(...WRONG) }),
-      frameWith({ operations: [{ ...LOG, [pick(...Object.keys(LOG), 'cursor', 'timeout', 'user')]: pick(...WRONG) }] }),
+      frameWith({ [pick(...Object.keys(FRAME), 'home', 'user')]: pick(...WRONG) }),
+      frameWith({ operations: [{ ...LOG, [pick(...Object.keys(LOG), 'cursor', 'timeout')]: pick(...WRONG) }] }),
       frameWith({ [pick('operations', 'closed', 'paused')]: [pick(...WRONG)] }),
       frameWith({}).slice(0, pick(0, 1, 40, -1)),
       frameWith({}).replace('{}', '['.repeat(50_000) + ']'.repeat(50_000)),
@@ -165,7 +165,7 @@ it.each(SEEDS)('rejects malformed upgrades: seed %i', async (seed) => {
         pick('GET', '13', '==', 'websocket', 'HTTP/1.1', PATH),
         pick('', 'POST', '%', '\0', 'x'.repeat(20_000)),
       ),
-      valid.replace('authorization: eve', `sec-websocket-protocol: troupe.v1.${pick('0d0a', '00', '61,,', '61 61')}`),
+      valid.replace('authorization: eve', `sec-websocket-protocol: troupe.v2.${pick('0d0a', '00', '61,,', '61 61')}`),
       valid.replace('host', `${pick('content-length: 9', 'transfer-encoding: chunked', 'origin: null')}\r\nhost`),
     );
     expect(await upgrade(text), text.slice(0, 300)).toMatch(/^(HTTP\/1.1 4|$)/);

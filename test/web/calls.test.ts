@@ -104,12 +104,13 @@ it('passes on a Refusal, and only logs any other error', async () => {
   expect(errors).toEqual([]);
   await expect(ann.room('a').ask.fail(false)).rejects.toMatchObject({ code: 'TROUPE_WEB_INTERNAL', kind: 'failed' });
   expect(errors).toMatchObject([{ route: 'room.fail', err: { message: 'password=hunter2' } }]);
-  for (const response of [
-    await curl('/room/a/fail', 'false'),
-    await curl('/rpc/v1/ask/room/fail', '{"json":{"key":"a","input":false}}'),
-  ]) {
-    expect(response.status).toBe(500);
-    expect(await response.text()).not.toMatch(/hunter2|\.ts|stack/);
+  const operation = { id: 1, verb: 'ask', group: 'room', name: 'fail', key: 'a', input: [[false]], requestId: 'r' };
+  const frame = { session: 's', serial: 1, received: 0, operations: [operation], closed: [], paused: [] };
+  const plain = await curl('/room/a/fail', 'false');
+  expect(plain.status).toBe(500);
+  for (const text of [await plain.text(), await (await curl('/room/v2/rpc', JSON.stringify(frame))).text()]) {
+    expect(text).toContain('TROUPE_WEB_INTERNAL');
+    expect(text).not.toMatch(/hunter2|\.ts|stack/);
   }
 });
 
@@ -132,7 +133,9 @@ it('carries values beyond JSON, as they were when the call was made', async () =
 
 it('renews rejected credentials', async () => {
   const { clientOf } = await serve();
-  const client = clientOf('', { headers: async ({ isRejected }) => ({ authorization: isRejected ? 'ann' : 'ann 1' }) });
+  const client = clientOf('ann', {
+    headers: async ({ isRejected }) => ({ authorization: isRejected ? 'ann' : 'ann 1' }),
+  });
   expect(await client.room('a').ask.post('x')).toBe(1);
 });
 
@@ -194,5 +197,5 @@ it('rejects a wrong list of routes at startup', async () => {
     );
   for (const wrong of [{ origins: ['*'] }, { prefix: 'api' }, { limits: { depth: 0 } }])
     expect(() => createGateway(system, { authenticate, routes: () => ({}), ...wrong })).toThrow(invalid);
-  expect(() => createClient({ url: '/api' })).toThrow(invalid);
+  expect(() => createClient({ url: '/api', user: null })).toThrow(invalid);
 });

@@ -19,7 +19,7 @@ it('keeps an idle connection, replaces one that has gone dead, and follows an en
   await simulateProcesses(SETUP, async (world) => {
     await allUp(world);
     const statuses: string[] = [];
-    const { ask, follow } = createClient<Api>({ url, headers: { authorization: 'ann' } }).room('a');
+    const { ask, follow } = createClient<Api>({ url, user: 'ann', headers: { authorization: 'ann' } }).room('a');
     const log = follow.events({}, { onStatus: (status) => statuses.push(status) });
     const both = Promise.all([log.next(), log.next()]);
     await world.sleep(50_000);
@@ -46,7 +46,7 @@ it('fetches a new token whenever one expires, even if that fails at first', asyn
       if (attempts.push(isRejected) === 2) throw new Error('The token server is down.');
       return { authorization: `ann ${Date.now() + 10_000}` };
     };
-    const { ask, follow } = createClient<Api>({ url, headers }).room('a');
+    const { ask, follow } = createClient<Api>({ url, user: 'ann', headers }).room('a');
     const counts = Array.fromAsync(follow.count(undefined, { signal: AbortSignal.timeout(28_000) }));
     await world.sleep(25_000);
     expect(attempts).toEqual([false, true, true, true]);
@@ -61,6 +61,7 @@ it('polls through a proxy that buffers responses, and stops polling when it is g
     let [isBuffering, requests] = [true, 0];
     const { ask, follow } = createClient<Api>({
       url,
+      user: 'ann',
       headers: { authorization: 'ann' },
       async fetch(request, init) {
         requests++;

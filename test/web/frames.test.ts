@@ -10,7 +10,7 @@ const POST = { method: 'POST', headers: { authorization: 'ann', 'content-type': 
 
 const send = (gateway: Api, fields: object): Promise<Response> =>
   gateway.fetch(
-    new Request('http://gateway/api/rpc/v1/session', { ...POST, body: JSON.stringify({ ...FRAME, ...fields }) }),
+    new Request('http://gateway/api/room/v2/rpc', { ...POST, body: JSON.stringify({ ...FRAME, ...fields }) }),
   );
 
 const homeOf = (text: string) => /"home":"([^"]+)"/.exec(text)?.[1];
@@ -28,17 +28,14 @@ it('withholds the values that a polling session has buffered from a user whom an
   expect([text.includes('secret'), text.includes('TROUPE_WEB_FORBIDDEN')]).toEqual([false, true]);
 });
 
-it.each([
-  ['session', FRAME],
-  ['subscribe', { json: [{ ...LOG, input: {} }] }],
-])('opens no stream for a request to %s that was authenticated before a disconnect', async (path, value) => {
+it('opens no stream for a frame that was authenticated before a disconnect', async () => {
   const { gateway } = await serve();
   async function* upload(): AsyncGenerator<Uint8Array> {
     gateway.disconnect('ann');
-    yield Buffer.from(JSON.stringify(value));
+    yield Buffer.from(JSON.stringify(FRAME));
   }
   const init = { ...POST, body: ReadableStream.from(upload()), duplex: 'half' } as const;
-  expect((await gateway.fetch(new Request(`http://gateway/api/rpc/v1/${path}`, init))).status).toBe(503);
+  expect((await gateway.fetch(new Request('http://gateway/api/room/v2/rpc', init))).status).toBe(503);
 });
 
 it.each([

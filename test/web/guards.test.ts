@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { request as httpRequest } from 'node:http';
+import { request as httpRequest, type RequestListener } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
 import express from 'express';
 import session from 'express-session';
@@ -8,6 +8,7 @@ import { Hono } from 'hono';
 import { expect, it } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import type { Api } from './api.fixture.ts';
+import { Jobs } from './definitions.fixture.ts';
 import { serve, take } from './server.fixture.ts';
 
 /** Each application runs `work` before the gateway, and then renews a cookie as its usual plugins do. */
@@ -38,7 +39,7 @@ const MOUNTS = {
   },
 };
 
-const socketOf = (url: string) => new WebSocket(`${url}/rpc/v1/session`, { headers: { authorization: 'ann' } });
+const socketOf = (url: string) => new WebSocket(`${url}/room/v2/rpc`, { headers: { authorization: 'ann' } });
 
 it('routes no path that a guard may read differently', async () => {
   const { url } = await serve({}, (gateway) => express().use(gateway.handle));
@@ -116,3 +117,50 @@ it("sends a stream although Fastify's onSend hook throws on its placeholder", as
   expect(await ann.room('a').ask.post('x')).toBe(1);
   expect(errors).toContainEqual(expect.objectContaining({ route: 'onSend hook' }));
 });
+
+/** Each application has a guard on the group `job`. */
+const GUARDED: Record<string, (gateway: Api) => RequestListener | Promise<RequestListener>> = {
+  Express: (gateway) =>
+    express()
+      .use('/api/job', (_request, response) => void response.status(403).end())
+      .use(gateway.handle),
+  async Fastify(gateway) {
+    const app = Fastify().addHook(
+      'onRequest',
+      async ({ url }, reply) => url.startsWith('/api/job/') && reply.code(403).send(),
+    );
+    await app.register(gateway.fastify).ready();
+    return app.routing;
+  },
+  Hono(gateway) {
+    const app = new Hono()
+      .use('/api/job/*', async (c) => c.body(null, 403))
+      .all('/api/*', (c) => gateway.fetch(c.req.raw));
+    return getRequestListener(app.fetch, { overrideGlobalObjects: false });
+  },
+};
+
+it.each(Object.entries(GUARDED))(
+  "applies a guard of %s on one group to the client's calls, and only to that group",
+  async (_name, mount) => {
+    const { gateway, server, ann, queues, signal } = await serve({}, mount);
+    gateway.acceptUpgrades(server, WebSocketServer);
+    const { ask, follow } = ann.room('a');
+    const tokens = follow.tokens(undefined, { signal });
+    const upgraded = once(server, 'upgrade');
+    for (const first of [1, 3]) {
+      const calls = [
+        ask.say('x'),
+        ann
+          .job('a')
+          .ask.add('x')
+          .catch(({ code }) => code),
+        ask.say('y'),
+      ];
+      expect(await Promise.all(calls)).toEqual([first, 'TROUPE_WEB_FORBIDDEN', first + 1]);
+      await upgraded;
+    }
+    expect(await take(tokens, 4)).toEqual([1, 2, 3, 4]);
+    expect(await Array.fromAsync(queues.messages(Jobs))).toEqual([]);
+  },
+);

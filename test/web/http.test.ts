@@ -66,6 +66,7 @@ it('has plain routes, with Idempotency-Key, Last-Event-ID and an OpenAPI documen
   expect((await readUntil(resumed, 'two')).match(/ann: \w+/g)).toEqual(['ann: two']);
   expect(await (await curl('/room/a/numbers?input=2')).text()).toContain('data: 0\n\ndata: 1\n\nevent: done\n');
   expect(await (await curl('/openapi.json')).json()).toMatchObject({
+    openapi: '3.1.1',
     servers: [{ url: '/api' }],
     paths: {
       '/room/{key}/post': { post: { requestBody: { content: { 'application/json': { schema: { maxLength: 20 } } } } } },
@@ -93,32 +94,24 @@ it('answers bad requests with their status, and logs none', async () => {
     [200, '/room/a/echo', nested(32)],
     [413, '/room/a/echo', nested(33)],
     [413, '/room/a/echo', nested(100_000)],
-    [413, '/rpc/v1/ask/room/echo', `{"json":{"key":"a","input":${nested(100_000)}}}`],
     [413, '/room/a/echo', `"${'x'.repeat(2 ** 22)}"`],
     [400, '/room/a/post', '{'],
     [400, '/room/a/post', '"x"', { 'content-type': 'text/plain' }],
     [400, '/room/a/numbers?input=x'],
-    [400, '/rpc/v1/ask/room/post', 'null'],
-    [400, '/rpc/v1/ask/room/post', '{}'],
-    [400, '/rpc/v1/subscribe', '{"json":[null]}'],
-    [400, '/rpc/v1/session', '{}'],
-    [400, '/rpc/v1/session', frameWith('null')],
-    [413, '/rpc/v1/session', frameWith(`{${CALL},"input":${nested(100_000)}}`)],
+    [400, '/room/v2/rpc', '{}'],
+    [400, '/room/v2/rpc', frameWith('null')],
+    [413, '/room/v2/rpc', frameWith(`{${CALL},"input":${nested(100_000)}}`)],
     [403, '/room/bob:a/events'],
     [404, '/room/a/post'],
-    [404, '/rpc/v1/ask/room/post'],
+    [400, '/job/v2/rpc', frameWith(`{${CALL},"input":[]}`)],
+    [404, '/none/v2/rpc', frameWith('')],
+    [404, '/room/v2/rpc'],
     [404, '/room/a/reset', ''],
     [404, '/room/a/constructor', ''],
   ];
   for (const [status, ...request] of requests) expect((await curl(...request)).status, request[0]).toBe(status);
   expect((await fetch(`${url}/openapi.json`)).status).toBe(401);
   expect(errors).toEqual([]);
-});
-
-it.each(['ask/room/post', 'subscribe'])('answers an undecodable body for %s with BAD_REQUEST', async (path) => {
-  const { curl } = await serve();
-  const response = await curl(`/rpc/v1/${path}`, '{"json":{},"meta":7}');
-  expect([response.status, await response.json()]).toMatchObject([400, { json: { code: 'BAD_REQUEST' } }]);
 });
 
 it('rejects other origins unless they are allowed', async () => {
@@ -143,7 +136,7 @@ it('has a client of under 16 kB gzipped, without server code', async () => {
     write: false,
   });
   expect(gzipSync(outputFiles[0]?.contents as Uint8Array).length).toBeLessThan(16_000);
-  const server = /packages\/(?!(applications\/web|troupe)\/src\/(client|contract))|@orpc\/(server|openapi)/;
+  const server = /packages\/(?!(applications\/web|troupe)\/src\/(client|contract))/;
   expect(Object.keys(metafile.inputs).filter((path) => server.test(path))).toEqual([]);
 });
 

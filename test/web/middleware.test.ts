@@ -44,7 +44,7 @@ it.each([
     if (transport === 'a socket') gateway.acceptUpgrades(server, WebSocketServer);
     const cookie = (await fetch(`${url}/../login`)).headers.get('set-cookie')?.split(';')[0] as string;
     const Socket = countingSocket({ cookie });
-    const { ask, follow } = clientOf('', {
+    const { ask, follow } = clientOf('ann', {
       headers: {},
       fetch: (request) => fetch(request, { signal: null, headers: { 'content-type': 'application/json', cookie } }),
       WebSocket: Socket,
@@ -95,7 +95,7 @@ it.each([
     );
     const cookie = (await fetch(`${url}/../login`)).headers.get('set-cookie')?.split(';')[0] as string;
     logOut = async (moment) => moment === when && (await fetch(`${url}/../logout`, { headers: { cookie } })).text();
-    const { ask } = clientOf('', { headers: { cookie } }).room('a');
+    const { ask } = clientOf('ann', { headers: { cookie } }).room('a');
     expect(await ask.post('x').catch(({ code }) => code)).toBe(result);
   },
 );
@@ -113,9 +113,9 @@ it.each(['before', 'after'])('shares upgrades with @fastify/websocket, registere
   app.get('/own', { websocket: true }, (socket) => socket.close(1000, 'own'));
   const origin = await app.listen({ port: 0, host: '127.0.0.1' });
   expect(String((await once(new WebSocket(`${origin}/own`), 'close'))[1])).toBe('own');
-  const guarded = new WebSocket(`${origin}/api/rpc/v1/session`, [
-    'troupe.v1',
-    `troupe.v1.${Buffer.from('eve').toString('hex')}`,
+  const guarded = new WebSocket(`${origin}/api/room/v2/rpc`, [
+    'troupe.v2',
+    `troupe.v2.${Buffer.from('eve').toString('hex')}`,
   ]);
   await expect(once(guarded, 'open')).rejects.toThrow('402');
   const Socket = countingSocket();

@@ -9,7 +9,7 @@ it.each([true, false])(
     onTestFinished(() => void vi.unstubAllGlobals());
     vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
     let lastRequests: Request[] | undefined;
-    const { ask, follow } = clientOf('', {
+    const { ask, follow } = clientOf('ann', {
       headers: {},
       fetch(request) {
         request.headers.set('authorization', 'ann');

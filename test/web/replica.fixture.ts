@@ -1,30 +1,23 @@
-/** A replica in a NATS cluster, which also runs on the previous release. Its parent sends it the users to ban. */
+/** A replica in a NATS cluster. Its parent sends it the users to ban. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { createSystem, defineActor } from 'troupe';
+import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
 import { createGateway } from 'troupe/web';
 import { WebSocketServer } from 'ws';
 import { Counter } from './definitions.fixture.ts';
 
-/** Unlike `Counter`, it has one URL in both checkouts, which a session on 0.4 needs for forwarded calls. */
-const Adder = defineActor({ url: 'file:///adder.ts' } as ImportMeta, 'Adder', {
-  init: () => ({ count: 0 }),
-  on: { add: (state) => ++state.count },
-});
-
 const [servers, name] = process.argv.slice(2) as [string, string];
 const cluster = nats({ servers, name: 'web', process: name });
-const system = await createSystem({ defaults: 'recommended', nodes: 'inline', logLevel: 'error', cluster });
+const system = await createSystem({ nodes: 'inline', logLevel: 'error', cluster });
 await system.spawn(Counter, undefined, { name });
-await system.spawn(Adder, undefined, { name: `${name}-adder` });
 const banned = new Set<string>();
 export const gateway = createGateway(system, {
   authenticate: ({ headers }) => ({ id: headers.authorization as string }),
   routes(expose) {
     const counter = expose.actor(Counter, ({ user }) => !banned.has(user.id));
-    return { counter: { add: expose.actor(Adder, () => true).ask('add'), ticks: counter.follow('ticks') } };
+    return { counter: { add: counter.ask('add'), ticks: counter.follow('ticks') } };
   },
 });
 const server = createServer(gateway.handle);

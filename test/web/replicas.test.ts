@@ -36,7 +36,7 @@ it('reaches a session through another process of the cluster, and reports a gap 
     let [target, connection] = ['a', new AbortController()];
     const { ask, follow } = createClient<Api>({
       url: 'http://balancer:3000/api',
-      headers: {},
+      user: null,
       async fetch(request, init) {
         const signal = AbortSignal.any([init.signal as AbortSignal, connection.signal]);
         const [url, body] = [request.url.replace('balancer', target), await request.text()];
@@ -65,7 +65,7 @@ it('spreads calls beyond the rate over time, and waits as long as Retry-After sa
     const statuses = [429];
     const { ask } = createClient<Api>({
       url: 'http://a:3000/api',
-      headers: {},
+      user: null,
       async fetch(request, init) {
         const status = statuses.shift();
         return status ? new Response(null, { status, headers: { 'retry-after': '7' } }) : await fetch(request, init);

@@ -1,5 +1,4 @@
 /** Workloads of the gateway's simulation that have a client of their own. Each seed runs one of them. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { type Client, type ClientOptions, GatewayError } from 'troupe/client';
 import type { ProcessWorld } from 'troupe/sim';
 import type { Api } from './api.fixture.ts';
@@ -13,12 +12,12 @@ export const observedOfVisitors = () => ({
 });
 
 type World = Pick<ProcessWorld<never, ReturnType<typeof observedOfVisitors>>, 'observed' | 'choose' | 'pick' | 'sleep'>;
-type Connect = (headers: NonNullable<ClientOptions['headers']>, cookie?: () => string) => Client<Api>;
+type Connect = (user: string, headers: NonNullable<ClientOptions['headers']>, cookie?: () => string) => Client<Api>;
 
 const NAMES = ['cat', 'dan'];
 const STEPS = 4;
 
-export const VISITORS = [callTooEarly, shareClient, changeToken, changeCookie];
+export const VISITORS = [callTooEarly, changeToken, changeCookie];
 
 export const expecting =
   (code: string) =>
@@ -28,7 +27,7 @@ export const expecting =
 
 /** Makes calls that fail in their own position, and would succeed after the next call. */
 async function callTooEarly(world: World, connect: Connect): Promise<void> {
-  const client = connect({ authorization: 'cat' });
+  const client = connect('cat', { authorization: 'cat' });
   const [room, sum] = [client.room('desk').ask, client.sum('early').ask];
   const mustFail = (call: Promise<unknown>, name: string, code: string) =>
     call.then(() => world.observed.overtaken.push(name), expecting(code));
@@ -41,22 +40,14 @@ async function callTooEarly(world: World, connect: Connect): Promise<void> {
   );
 }
 
-/** A server calls for all of its users through one client. */
-async function shareClient(world: World, connect: Connect): Promise<void> {
-  const users = new AsyncLocalStorage<string>();
-  const { ask } = connect(() => ({ authorization: users.getStore() as string })).room('desk');
-  await inSteps(world, () => {
-    const user = world.pick('user', NAMES);
-    return users.run(user, () => ask.post(user));
-  });
-  await readAuthors(world, connect);
-}
-
 /** Another user signs in while calls are waiting or being retried. */
 async function changeToken(world: World, connect: Connect): Promise<void> {
   let user = '';
-  const client = connect(() => ({ authorization: user }));
-  await inSteps(world, () => postAs(world, client, (user = world.pick('user', NAMES))));
+  const clients = new Map(NAMES.map((name) => [name, connect(name, () => ({ authorization: user }))]));
+  await inSteps(world, () => {
+    user = world.pick('user', NAMES);
+    return postAs(world, clients.get(user) as Client<Api>, user);
+  });
   await retryAfterSignIn(world, connect);
   await readAuthors(world, connect);
 }
@@ -64,7 +55,7 @@ async function changeToken(world: World, connect: Connect): Promise<void> {
 /** A call's first request fails, and its retry carries another user's cookie. */
 async function retryAfterSignIn(world: World, connect: Connect): Promise<void> {
   let [user, next] = ['cat', 'cat'];
-  const client = connect({}, () => {
+  const client = connect('cat', {}, () => {
     if (user === next) return user;
     user = next;
     throw new TypeError('The browser is offline.');
@@ -75,15 +66,16 @@ async function retryAfterSignIn(world: World, connect: Connect): Promise<void> {
   await postAs(world, client, 'cat');
 }
 
-/** The client cannot see a cookie change, so users take turns. The follow keeps the session and its socket open. */
+/** Another tab changes the cookie. The follow keeps the session and its socket open. */
 async function changeCookie(world: World, connect: Connect): Promise<void> {
   let user = 'cat';
-  const client = connect({}, () => user);
+  const client = connect('cat', {}, () => user);
   const counts = client.room('desk').follow.count();
   await counts.next();
   for (let step = 0; step < STEPS; step++) {
     await world.sleep(world.choose('pause', 1_500));
-    await postAs(world, client, (user = world.pick('user', NAMES)));
+    user = world.pick('user', NAMES);
+    await postAs(world, client, 'cat');
   }
   await counts.return();
   await readAuthors(world, connect);
@@ -109,7 +101,7 @@ async function postAs({ observed }: World, client: Client<Api>, user: string): P
 }
 
 async function readAuthors({ observed }: World, connect: Connect): Promise<void> {
-  const { ask, follow } = connect({ authorization: 'end' }).room('desk');
+  const { ask, follow } = connect('end', { authorization: 'end' }).room('desk');
   const count = await ask.post('end');
   for await (const { event } of follow.events()) if (observed.authors.push(event) === count) return;
 }

@@ -143,7 +143,7 @@ export const bugs = [
     const isSafe = operations.every(({ verb }) => verb === 'ask');
     return isSafe ? JSON.stringify({ ...frame, operations }) : body;
   }),
-  bug('no-user', 'a retry does not name the user who made the call', (body) => body.replaceAll('"user"', '"ignored"')),
+  bug('no-user', "a frame does not name the client's user", (body) => body.replaceAll('"user"', '"ignored"')),
   bug('no-cursor', 'a stream reconnects without its cursor', (body) => body.replaceAll('"cursor"', '"ignored"')),
   bug('no-expiry', 'the server does not learn when a token expires', (body, headers) => {
     headers.set('authorization', headers.get('authorization')?.split(' ')[0] as string);
@@ -158,7 +158,7 @@ async function run(world: World, rewrite: Rewrite): Promise<void> {
     Array.fromAsync(stale).catch(({ code }: GatewayError) => {
       observed.staleEnd = code;
     }),
-    world.pick('visitor', VISITORS)(world, (headers, cookie) => connect(world, rewrite, headers, cookie)),
+    world.pick('visitor', VISITORS)(world, (user, headers, cookie) => connect(world, rewrite, user, headers, cookie)),
     ...USERS.flatMap((user, index) => {
       const client = clientOf(world, user, rewrite, true);
       const posting = post(world, client, user);
@@ -174,7 +174,7 @@ async function run(world: World, rewrite: Rewrite): Promise<void> {
 
 function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean): Client<Api> {
   let authorization = `${user} ${Date.now() + world.choose('first token', TOKEN_LIFETIME)}`;
-  return connect(world, rewrite, ({ isRejected }) => {
+  return connect(world, rewrite, user, ({ isRejected }) => {
     if (isRejected && renews) {
       world.observed.renewals++;
       // A renewed token outlasts any jump of the server's clock.
@@ -188,6 +188,7 @@ function clientOf(world: World, user: string, rewrite: Rewrite, renews: boolean)
 function connect(
   world: World,
   rewrite: Rewrite,
+  user: string,
   headers: NonNullable<ClientOptions['headers']>,
   cookie?: () => string,
 ): Client<Api> {
@@ -197,6 +198,7 @@ function connect(
   let losses = world.choose('lost responses', 3);
   return createClient<Api>({
     url: 'http://server:3000/api',
+    user,
     timeout: 300_000,
     ...(world.choose('transport', 2) === 1 && { WebSocket: socketClass(world, route) }),
     headers,

@@ -34,8 +34,8 @@ const MOUNTS: Record<string, Parameters<typeof serve>[1]> = {
 
 /** Resolves with the status of an upgrade. */
 function upgrade(url: string, user: string | undefined, origin?: string): Promise<number | undefined> {
-  const protocols = ['troupe.v1', ...(user ? [`troupe.v1.${Buffer.from(user).toString('hex')}`] : [])];
-  const socket = new WebSocket(`${url}/rpc/v1/session`, protocols, { ...(origin && { origin }) });
+  const protocols = ['troupe.v2', ...(user ? [`troupe.v2.${Buffer.from(user).toString('hex')}`] : [])];
+  const socket = new WebSocket(`${url}/room/v2/rpc`, protocols, { ...(origin && { origin }) });
   return new Promise<number | undefined>((resolve) =>
     socket
       .on('open', () => resolve(101))
@@ -86,7 +86,7 @@ it('closes a socket that sends nonsense, and serves upgrades to other protocols 
   const { gateway, server, url, errors } = await serve();
   gateway.acceptUpgrades(server, WebSocketServer);
   for (const message of ['{', 'x'.repeat(2 ** 22)]) {
-    const socket = new WebSocket(`${url}/rpc/v1/session`, { headers: { authorization: 'ann' } }).on('error', () => {});
+    const socket = new WebSocket(`${url}/room/v2/rpc`, { headers: { authorization: 'ann' } }).on('error', () => {});
     await once(socket, 'open');
     socket.send(message);
     await new Promise((resolve) => socket.on('close', resolve));

@@ -102,7 +102,7 @@ it('gives all followers of a log its events, wherever they start', async () => {
 it('checks a disconnected user again', async () => {
   const { gateway, banned, ann, clientOf } = await serve();
   const headers = { authorization: 'bob' };
-  const [first, second] = [ann.room('a').follow.count(), clientOf('', { headers }).room('a').follow.count()];
+  const [first, second] = [ann.room('a').follow.count(), clientOf('bob', { headers }).room('a').follow.count()];
   await Promise.all([first.next(), second.next()]);
   banned.add('ann');
   headers.authorization = 'bob 1';
@@ -153,7 +153,7 @@ it('does not wait for a stalled reader once it has closed', async () => {
 it("resumes after a proxy's own pages and an authorize that throws, but reports a URL that never worked", async () => {
   const statuses = [404];
   const { ann, server, faults, errors, signal } = await serve({}, (gateway) => (request, response) => {
-    const status = request.url?.endsWith('session') ? statuses.shift() : undefined;
+    const status = request.url?.endsWith('/rpc') ? statuses.shift() : undefined;
     if (status === undefined) gateway.handle(request, response);
     else response.writeHead(status, { 'content-type': 'text/html' }).end('Back soon');
   });
@@ -190,7 +190,7 @@ it('fails a stream whose value cannot be decoded', async () => {
   const damage = () =>
     new TransformStream<Uint8Array, Uint8Array>({
       transform: (chunk, output) =>
-        output.enqueue(Buffer.from(String(Buffer.from(chunk)).replace('[[0],[]]', '[[0],[[1,"missing"]]]'))),
+        output.enqueue(Buffer.from(String(Buffer.from(chunk)).replace('[[0],[]]', '[[0],[["date","missing"]]]'))),
     });
   const client = clientOf('ann', {
     async fetch(request) {

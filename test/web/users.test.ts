@@ -1,23 +1,17 @@
 /** Random runs of calls, sign-ins and faults, compared with a plain list of the calls in the order in which they were made. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { createServer } from 'node:http';
 import { createSystem } from 'troupe';
 import { type ClientOptions, createClient, type GatewayError } from 'troupe/client';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
 import { allUp, simulateProcesses } from '../simulate.ts';
 import { type Api, startApi } from './api.fixture.ts';
 
 const URL = 'http://server:3000/api';
-const CREDENTIALS = ['token', 'token for each request', 'cookie', 'token of an async context'] as const;
+const CREDENTIALS = ['token', 'token for each request', 'cookie', 'token from a prompt'] as const;
 const FAULTS = ['none', 'none', 'none', 'unavailable', 'lost response', 'delay'] as const;
+const USERS = ['u0', 'u1'] as const;
 const CALLS = 8;
-
-interface Setup {
-  readonly credentials: (typeof CREDENTIALS)[number];
-  /** Whether the client has the option `user`. */
-  readonly isNamed: boolean;
-}
 
 interface Call {
   /** What the log shows if it runs as the user who made it. */
@@ -36,7 +30,7 @@ async function server() {
 
 /** The log has the applied calls once, each user's in order, and no call that has failed. */
 async function expectLogOf(calls: readonly Call[]): Promise<void> {
-  const reader = createClient<Api>({ url: URL, headers: { authorization: 'reader' } }).room('a');
+  const reader = createClient<Api>({ url: URL, user: 'reader', headers: { authorization: 'reader' } }).room('a');
   const count = await reader.ask.post('end');
   const log: string[] = [];
   for await (const { event } of reader.follow.events()) if (log.push(event) === count) break;
@@ -51,57 +45,59 @@ async function expectLogOf(calls: readonly Call[]): Promise<void> {
   }
 }
 
-function play({ credentials, isNamed }: Setup, seed: number): Promise<unknown> {
+function play(credentials: (typeof CREDENTIALS)[number], seed: number): Promise<unknown> {
   const setup = { seed, processes: { server }, nodeApis: 'simulate', safetyTicks: 600_000 } as const;
   return simulateProcesses(setup, async (world) => {
     await allUp(world);
-    const context = new AsyncLocalStorage<string>();
-    const isShared = credentials === 'token of an async context';
     let [signedIn, serial, faults, throws] = ['u0', 0, 4, 0];
     /** The tokens up to this serial have been revoked. */
     let revoked = -1;
-    const current = (): string => context.getStore() ?? signedIn;
-    const headers: ClientOptions['headers'] = () => {
+    let cached = 'u0 Infinity 0';
+    const headers: ClientOptions['headers'] = ({ isRejected }) => {
       if (throws-- > 0) throw new Error('The token service is down.');
       if (credentials === 'cookie') return {};
-      return { authorization: `${current()} Infinity ${credentials === 'token for each request' ? ++serial : serial}` };
+      const token = `${signedIn} Infinity ${credentials === 'token for each request' ? ++serial : serial}`;
+      if (isRejected || credentials !== 'token from a prompt') cached = token;
+      return { authorization: cached };
     };
-    const { ask } = createClient<Api>({
-      url: URL,
-      headers,
-      ...(isNamed && { user: current }),
-      async fetch(request, init) {
-        const sent = new Headers(request.headers);
-        if (credentials === 'cookie') sent.set('cookie', signedIn);
-        const body = await request.text();
-        const fault = faults > 0 ? world.pick('fault', FAULTS) : 'none';
-        if (fault !== 'none') faults--;
-        if (fault === 'delay') await world.sleep(world.choose('delay', 300));
-        if (fault === 'unavailable') return new Response(null, { status: 503 });
-        if (Number(sent.get('authorization')?.split(' ')[2]) <= revoked) return new Response(null, { status: 401 });
-        const response = await fetch(request.url, { ...init, method: 'POST', headers: sent, body });
-        if (fault === 'lost response') throw new TypeError('reset');
-        return response;
-      },
-    }).room('a');
+    const clientOf = (user: string | undefined) =>
+      createClient<Api>({
+        url: URL,
+        headers,
+        user: user as string,
+        async fetch(request, init) {
+          const sent = new Headers(request.headers);
+          if (credentials === 'cookie') sent.set('cookie', signedIn);
+          const body = await request.text();
+          const fault = faults > 0 ? world.pick('fault', FAULTS) : 'none';
+          if (fault !== 'none') faults--;
+          if (fault === 'delay') await world.sleep(world.choose('delay', 300));
+          if (fault === 'unavailable') return new Response(null, { status: 503 });
+          if (Number(sent.get('authorization')?.split(' ')[2]) <= revoked) return new Response(null, { status: 401 });
+          const response = await fetch(request.url, { ...init, method: 'POST', headers: sent, body });
+          if (fault === 'lost response') throw new TypeError('reset');
+          return response;
+        },
+      }).room('a');
 
-    // Without `user`, the client takes the last user of a cookie for the caller, so none returns.
+    // A program that does not name its user must get an error, or else be as safe.
+    const unnamed = await Promise.try(() => clientOf(undefined)).catch(() => undefined);
+    const clients = { u0: unnamed ?? clientOf('u0'), u1: unnamed ?? clientOf('u1') };
     const mayThrow = world.choose('token service', 2) === 1;
-    const mayReturn = isNamed || credentials !== 'cookie';
     const calls: Call[] = [];
     const pending: Promise<unknown>[] = [];
     let lastSignIn = 0;
     async function signIn(index: number): Promise<void> {
       // The browser reads its cookie in a later task than the call's.
       await world.sleep(1 + world.choose('time until the sign-in', 100));
-      [signedIn, revoked, lastSignIn] = [`u${mayReturn ? world.choose('user', 2) : index + 1}`, serial++, index];
+      [signedIn, revoked, lastSignIn] = [world.pick('user', USERS), serial++, index];
     }
     for (let index = 0; index < CALLS; index++) {
-      if (!isShared && world.choose('sign in', 3) === 2) await signIn(index);
-      const user = isShared ? `u${world.choose('user', 2)}` : signedIn;
+      if (world.choose('sign in', 3) === 2) await signIn(index);
+      const user = signedIn as keyof typeof clients;
       const call: Call = { user, line: `${user}: ${index}` };
       throws = mayThrow ? Number(world.choose('throw', 4) === 3) : 0;
-      const reply = isShared ? context.run(user, () => ask.post(`${index}`)) : ask.post(`${index}`);
+      const reply = clients[user].ask.post(`${index}`);
       calls.push(call);
       pending.push(
         reply.then(
@@ -115,18 +111,13 @@ function play({ credentials, isNamed }: Setup, seed: number): Promise<unknown> {
     await Promise.all(pending);
 
     await expectLogOf(calls);
-    if (isNamed) expect(calls.slice(lastSignIn).filter(({ outcome }) => outcome !== 'applied')).toEqual([]);
+    expect(calls.slice(lastSignIn).filter(({ outcome }) => outcome !== 'applied')).toEqual([]);
   });
 }
 
-describe.each(CREDENTIALS)('a call with a %s', (credentials) => {
-  const seeds = Array.from({ length: repetitions(40) }, (_, seed) => seed);
-
-  it('runs once, in order and as the user who made it, or fails', async () => {
-    for (const seed of seeds) await play({ credentials, isNamed: false }, seed);
-  });
-
-  it('also succeeds while its user is signed in, if the client has the option user', async () => {
-    for (const seed of seeds) await play({ credentials, isNamed: true }, seed);
-  });
-});
+it.each(CREDENTIALS)(
+  'runs a call with a %s once, in order and as its user, unless that user has signed out',
+  async (credentials) => {
+    for (let seed = 0; seed < repetitions(40); seed++) await play(credentials, seed);
+  },
+);

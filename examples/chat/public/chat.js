@@ -6,8 +6,12 @@ const ids = ['title', 'status', 'messages', 'post', 'author', 'text', 'private']
 const [title, status, list, form, author, text, link] = ids.map((id) => document.getElementById(id));
 const name = new URLSearchParams(location.search).get('room') || 'lobby';
 localStorage.secret ??= crypto.randomUUID();
+// The server derives the same id from the secret.
+const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(localStorage.secret));
+const user = Array.from(new Uint8Array(digest, 0, 16), (byte) => byte.toString(16).padStart(2, '0')).join('');
 export const client = createClient({
   url: '/api',
+  user,
   headers: { authorization: localStorage.secret },
   timeout: 300_000,
 });
@@ -55,5 +59,4 @@ document.title = `#${name} · Troupe chat`;
 author.value = sessionStorage.author ?? '';
 (author.value === '' ? author : text).focus();
 follow().catch((error) => showStatus(error.message));
-const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(localStorage.secret));
-link.href = `?room=private-${Array.from(new Uint8Array(digest, 0, 16), (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+link.href = `?room=private-${user}`;

@@ -1,6 +1,6 @@
 import { createClient } from 'troupe/client';
 
-const { ask, follow } = createClient({ url: '/api' }).conversations(
+const { ask, follow } = createClient({ url: '/api', user: null }).conversations(
   new URLSearchParams(location.search).get('id') ?? 'demo',
 );
 const [messages, answer, form, status] = ['#messages', '#answer', 'form', 'output'].map((each) =>

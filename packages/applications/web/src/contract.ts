@@ -1,6 +1,6 @@
 /** What a gateway and its client send to each other. This is the only module that both sides import. */
 
-import { type StandardRPCJsonSerialized, StandardRPCJsonSerializer } from '@orpc/client/standard';
+import { RPCJsonSerializer } from '@orpc/client';
 import type { ErrorKind } from '@troupe/protocol';
 
 /** One exposed operation. `Verb` is the property of the client's ref that has its method. */
@@ -16,14 +16,17 @@ export type Routes = Readonly<
   Record<string, Readonly<Record<string, Route<'ask' | 'follow' | 'stream', unknown, unknown>>>>
 >;
 
-/** The path of the procedures below the gateway's prefix. It carries the version of this contract. */
-export const RPC_PATH = '/rpc/v1';
+/**
+ * The path of sessions below `PREFIX/GROUP`, so that a frame passes the application's guards on that group. It carries
+ * the version of this contract. No plain route has this path, because `rpc` is not a valid name.
+ */
+export const SESSION_PATH = '/v2/rpc';
 
 /** An idle connection gets an empty list of updates this often, in milliseconds. */
 export const HEARTBEAT = 15_000;
 
 /** A value in oRPC's JSON form. It is wrapped in an array, which keeps undefined apart from no value. */
-export type Encoded = readonly [json: unknown, meta: never[]];
+export type Encoded = readonly [json: unknown, meta?: never[]];
 
 /** A route and a key, with the input of a call or a stream. */
 export interface Target<Input> {
@@ -44,26 +47,21 @@ export interface Operation<Input = Encoded> extends Target<Input> {
   readonly requestId?: string | undefined;
   /** How long the gateway may go on retrying the call, in milliseconds. */
   readonly timeout?: number | undefined;
-  /** The `user` of a receipt, or a result of `namedUser`. The call fails if the frame is from another. */
-  readonly user?: string | undefined;
 }
 
 /** Names a user by id. No digest begins with this character. */
 export const namedUser = (id: string): string => `=${id}`;
 
-/** The standard headers that carry credentials. */
-export const TOKENS: readonly string[] = ['authorization', 'cookie'];
-
 /**
- * The input of the procedure `session`, which yields messages. Each frame takes the session's updates over from the one
- * before.
+ * A request of a session. Its response yields messages, and takes the session's updates over from the frame before. All
+ * of its operations belong to the group in its path.
  */
 export interface Frame<Input = Encoded> {
   readonly session: string;
   /** The gateway that has the session. Without it, the frame creates the session. */
   readonly home: string | undefined;
-  /** The `user` of the last receipt. After a lost response, another user can have a session with the same id. */
-  readonly owner: string | undefined;
+  /** A result of `namedUser`, or the `user` of a receipt. The gateway rejects the frame if it is from another user. */
+  readonly user: string | undefined;
   /** Increases with each frame, so that a late one is ignored. */
   readonly serial: number;
   /** The serial of the last update that the client has. */
@@ -91,8 +89,8 @@ export interface Receipt {
   /** The session's streams wait while the client has not confirmed this many characters of updates. */
   readonly window: number;
   readonly canUpgrade: boolean;
-  /** Those of `TOKENS` that the HTTP request had. A browser adds some that the client cannot see. */
-  readonly tokens?: readonly string[];
+  /** The groups whose operations wait for a frame that passes the application's guards on that group. */
+  readonly unguarded: readonly string[];
 }
 
 /** An item of a stream, or the answer to a call. With `isError`, the value is a `Failure`. */
@@ -110,10 +108,6 @@ export interface Message {
   readonly isLost?: true;
   /** With `isLost`: the session's gateway has stopped, or is a replica outside this gateway's cluster. */
   readonly isHomeUnknown?: true;
-  /** With `isLost`: the frame's user is not its `owner`. */
-  readonly isUserChanged?: true;
-  /** With `isLost`: the frame's user, as in a receipt. */
-  readonly user?: string;
   readonly updates?: readonly SessionUpdate[];
   /** The response ends here, because it was replaced or has nothing left to wait for. */
   readonly isLast?: true;
@@ -124,20 +118,13 @@ export interface Message {
 export const FRAME_OPERATIONS_MAX = 500;
 
 /** The subprotocol of the WebSocket. A second one may follow: this name, a dot and the Authorization header in hexadecimal. */
-export const SOCKET_PROTOCOL = 'troupe.v1';
-/** A client sends frames on a socket for this many milliseconds. The next upgrade passes the application's guards again. */
-export const SOCKET_AGE_MAX = 60_000;
+export const SOCKET_PROTOCOL = 'troupe.v2';
+/** A request or an upgrade allows streams for this many milliseconds. They are then authorized again. */
+export const PERMISSION_LIFETIME = 60_000;
+/** A client sends frames on a socket for this many milliseconds, so that it renews a permission with a new request. */
+export const SOCKET_AGE_MAX: number = PERMISSION_LIFETIME - 10_000;
 
-/** The input of the procedure `ask.GROUP.NAME`, for a client without a session. Its output is `[reply]`, which no page of a proxy can be mistaken for. */
-export interface CallRequest {
-  readonly key: string;
-  readonly input: unknown;
-  readonly requestId: string | undefined;
-  /** Whether an earlier attempt may have reached the server. */
-  readonly isRepeat: boolean;
-}
-
-/** The procedure `subscribe`, for a client without a session, takes a list of these, and yields lists of updates. */
+/** A stream, and where it resumes. */
 export interface StreamRequest<Input = unknown> extends Target<Input> {
   readonly verb: 'follow' | 'stream';
   readonly cursor: string | undefined;
@@ -155,11 +142,6 @@ export interface Item {
   readonly error?: Failure;
 }
 
-export interface Update extends Item {
-  /** The position of the stream in the request. */
-  readonly index: number;
-}
-
 /** An error, as a client may see it. */
 export interface Failure {
   readonly code: string;
@@ -170,48 +152,25 @@ export interface Failure {
 }
 
 const toBase64 = (bytes: Uint8Array): string => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''));
-const fromBase64 = (text: string): Uint8Array => Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
+const fromBase64 = (text: unknown): Uint8Array =>
+  Uint8Array.from(atob(text as string), (letter) => letter.charCodeAt(0));
 
-/** Values that oRPC would otherwise change. It reserves the lower type numbers. */
-const SERIALIZERS = [
-  {
-    type: 21,
-    condition: (value: unknown): boolean => value instanceof Uint8Array,
-    serialize: toBase64,
-    deserialize: fromBase64,
+export const serializer: RPCJsonSerializer = new RPCJsonSerializer({
+  handlers: {
+    bytes: { condition: (value) => value instanceof Uint8Array, serialize: toBase64, deserialize: fromBase64 },
+    buffer: {
+      condition: (value) => value instanceof ArrayBuffer,
+      serialize: (buffer: ArrayBuffer) => toBase64(new Uint8Array(buffer)),
+      deserialize: (text) => fromBase64(text).buffer,
+    },
   },
-  {
-    type: 22,
-    condition: (value: unknown): boolean => value === Infinity || value === -Infinity,
-    serialize: String,
-    deserialize: Number,
-  },
-  {
-    type: 23,
-    condition: (value: unknown): boolean => value instanceof ArrayBuffer,
-    serialize: (buffer: ArrayBuffer): string => toBase64(new Uint8Array(buffer)),
-    deserialize: (text: string): ArrayBufferLike => fromBase64(text).buffer,
-  },
-];
-
-/** Keeps the key `__proto__`, which oRPC leaves out of the JSON, but not out of its list of types. */
-class Serializer extends StandardRPCJsonSerializer {
-  override serialize(...args: Parameters<StandardRPCJsonSerializer['serialize']>): StandardRPCJsonSerialized {
-    const [data, path = [], meta = [], maps = [], blobs = []] = args;
-    if (typeof data !== 'object' || data === null || !Object.hasOwn(data, '__proto__')) return super.serialize(...args);
-    const jsonOf = (key: string, value: unknown): unknown =>
-      this.serialize(value, [...path, key], meta, maps, blobs)[0];
-    return [
-      Object.fromEntries(Object.entries(data).map(([key, value]) => [key, jsonOf(key, value)])),
-      meta,
-      maps,
-      blobs,
-    ];
-  }
-}
-
-export const serializer: StandardRPCJsonSerializer = new Serializer({
-  customJsonSerializers: SERIALIZERS,
 });
 
-export const decode = (encoded: Encoded): [unknown] => serializer.deserialize(...encoded) as [unknown];
+/** Returns the JSON of an `Encoded`. */
+export function encode(wrapped: readonly [unknown]): string {
+  const { json, meta = [], blobs } = serializer.serializeJson(wrapped);
+  if (blobs !== undefined) throw new TypeError('A Blob is not supported. Send a Uint8Array.');
+  return JSON.stringify([json, meta]);
+}
+
+export const decode = ([json, meta]: Encoded): [unknown] => serializer.deserializeJson({ json, meta }) as [unknown];

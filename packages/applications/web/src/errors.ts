@@ -15,7 +15,7 @@ export const WEB_ERRORS = {
   TROUPE_WEB_STREAM_GAP:
     'Values of a streaming handler may have been lost, because its session or its source ended. Open it again, and read the state to catch up.',
   TROUPE_WEB_USER_CHANGED:
-    "The credentials belong to another user than the one who made the call, so it was not run in their name. Repeat it with the first user's credentials.",
+    "The credentials belong to another user than the client's `user`, so the request was not run. Create a client for each user.",
   TROUPE_WEB_UNAVAILABLE:
     'The gateway could not be reached or is stopping, or a stream lost its connection. Try again later.',
   TROUPE_WEB_OUTCOME_UNKNOWN:

@@ -1,4 +1,4 @@
-/** An HTTP gateway to entities, actors, queues and workflows. It needs `@orpc/server`, `@orpc/openapi` and `@orpc/client`. */
+/** An HTTP gateway to entities, actors, queues and workflows. It needs `@orpc/client`. */
 export type { Route, Routes } from './contract.ts';
 export type { HandlerRoutes } from './routes/actor.ts';
 export type { EntityRoutes, EventsStart } from './routes/entity.ts';

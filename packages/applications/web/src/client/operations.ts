@@ -4,10 +4,10 @@ import { decode, type Failure, FRAME_OPERATIONS_MAX, type Operation, type Sessio
 import { PendingCall } from './pending-call.ts';
 import type { Reader } from './reader.ts';
 import { backoff, lost, type RequestFailure } from './transport.ts';
-import { areSame } from './users.ts';
 
 export interface Entry {
-  readonly id: number;
+  /** It changes if other operations are sent first. */
+  id: number;
   readonly task: PendingCall | Reader;
   isAccepted: boolean;
   /** Whether a frame of this session may have delivered it. */
@@ -16,17 +16,6 @@ export interface Entry {
   isPaused: boolean;
   /** Whether a later call to the stream's key has ended. Its answer can arrive before the stream's first update. */
   hasLaterCall?: true;
-  /** The headers of a call's next attempt. At first, they are those that it was made with. */
-  headers: Headers | undefined;
-  /** Whether a request has had the call's headers. */
-  isSpent?: true;
-  /** Set by a renewal: the headers that are left to try before a rejection ends the call. */
-  fallbacks?: Headers[] | undefined;
-  /** Whether a frame may have left as the call's user. From then on the call names `user`, if that is known. */
-  isTried: boolean;
-  user: string | undefined;
-  /** Whether the call has had to wait before the gateway named its user, so that a cookie may have changed. */
-  isDelayed?: true;
 }
 
 const UNDECODABLE: Failure = {
@@ -49,11 +38,6 @@ export class Operations {
     this.#onChange = onChange;
   }
 
-  /** Whether there is no operation, and none that waits to be closed or opened again. */
-  get isEmpty(): boolean {
-    return this.entries.size + this.#readers.size + this.closed.size === 0;
-  }
-
   get readers(): Reader[] {
     return [...this.entries.values()].flatMap(({ task }) => (task instanceof PendingCall ? [] : [task]));
   }
@@ -67,16 +51,14 @@ export class Operations {
   }
 
   /** Also called whenever a reader has run out of values. */
-  add(task: PendingCall | Reader, headers?: Headers, knownUser?: string): void {
+  add(task: PendingCall | Reader): void {
     const known = this.#readers.get(task as Reader) as Partial<Entry> | undefined;
     if (known !== undefined) {
       if (known.isPaused) this.#onChange(true);
       return;
     }
     const id = ++this.#lastId;
-    const user = (task instanceof PendingCall ? task.user : undefined) ?? knownUser;
-    const flags = { isAccepted: false, mayBeAccepted: false, isPaused: false };
-    const entry: Entry = { id, task, ...flags, headers, isTried: user !== undefined, user };
+    const entry: Entry = { id, task, isAccepted: false, mayBeAccepted: false, isPaused: false };
     this.entries.set(id, entry);
     if (task instanceof PendingCall) task.onSettled = () => this.#onSettled(entry);
     else this.#readers.set(task, entry);
@@ -90,40 +72,44 @@ export class Operations {
     else if (known !== undefined) this.#drop(known);
   }
 
-  /** Removes an entry that continues in another session. Returns false if it has ended. */
-  evict(entry: Entry): boolean {
-    const { id, task, mayBeAccepted } = entry;
-    if (!this.entries.has(id)) return false;
-    task.isRepeat ||= mayBeAccepted;
-    if (task instanceof PendingCall) {
-      task.isSent = false;
-      this.#drop(entry);
-    } else this.remove(task);
-    return true;
-  }
-
-  get acceptedCalls(): Entry[] {
-    return [...this.entries.values()].filter(({ task, isAccepted }) => isAccepted && task instanceof PendingCall);
-  }
-
   get unacceptedCalls(): Entry[] {
     return this.unaccepted.filter(({ task }) => task instanceof PendingCall);
   }
 
-  /** Returns the oldest entries that are not accepted, as many as fit in a frame and can share its headers. */
-  batch(charactersMax: number, current: Headers): [Entry[], Headers] {
+  inGroup(group: string | undefined): Entry[] {
+    return [...this.entries.values()].filter(({ task }) => task.request.group === group);
+  }
+
+  /** Returns the oldest entries of one group that are not accepted, as many as fit in a frame. */
+  batch(charactersMax: number): Entry[] {
     for (const call of this.calls) if (call.timeLeft <= 0) call.expire();
-    const [first] = this.unacceptedCalls;
-    const headers = first?.headers ?? current;
-    const entries = this.unaccepted.slice(0, FRAME_OPERATIONS_MAX);
+    const entries = this.#leadingGroup().slice(0, FRAME_OPERATIONS_MAX);
     let characters = 0;
-    const end = entries.findIndex((entry, index) => {
-      const { input, key } = entry.task.request;
-      if ((characters += input.length + key.length + 200) > charactersMax && index > 0) return true;
-      // Earlier streams go with the first call. As another user, they would take the session from it again and again.
-      return entry.id > (first?.id ?? Infinity) && !areSame(entry.headers ?? current, headers);
+    const end = entries.findIndex(({ task }, index) => {
+      const { input, key } = task.request;
+      return (characters += input.length + key.length + 200) > charactersMax && index > 0;
     });
-    return [end < 0 ? entries : entries.slice(0, end), areSame(headers, current) ? current : headers];
+    return end < 0 ? entries : entries.slice(0, end);
+  }
+
+  /**
+   * Returns the unaccepted entries of the oldest one's group, and moves the others behind them. Two groups may lead to
+   * one entity, so no entry passes another with the same key.
+   */
+  #leadingGroup(): Entry[] {
+    const { unaccepted } = this;
+    const leading: Entry[] = [];
+    const movedKeys = new Set<string>();
+    for (const entry of unaccepted) {
+      const { group, key } = entry.task.request;
+      if (group === unaccepted[0]?.task.request.group && !movedKeys.has(key)) leading.push(entry);
+      else {
+        movedKeys.add(key);
+        this.entries.delete(entry.id);
+        this.entries.set((entry.id = ++this.#lastId), entry);
+      }
+    }
+    return leading;
   }
 
   /** Returns the ids of the streams whose readers are full. */
@@ -219,10 +205,10 @@ export class Operations {
 }
 
 /** Returns an `Operation` as JSON. */
-export function operationOf({ id, task }: Entry, user: string | undefined): string {
+export function operationOf({ id, task }: Entry): string {
   const { input, ...request } = task.request;
   const timeout = task instanceof PendingCall ? Math.max(task.timeLeft, 0) : undefined;
-  const fields: Omit<Operation, 'input'> = { id, ...request, isRepeat: task.isRepeat, timeout, user };
+  const fields: Omit<Operation, 'input'> = { id, ...request, isRepeat: task.isRepeat, timeout };
   return `${JSON.stringify(fields).slice(0, -1)},"input":${input}}`;
 }
 

@@ -1,4 +1,4 @@
-import { type Failure, namedUser, type Target } from '../contract.ts';
+import type { Failure, Target } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type CallOptions, checkedTimeout } from './options.ts';
 import { type RequestFailure, randomId, unanswered, unreachable, unsendable } from './transport.ts';
@@ -7,10 +7,8 @@ const CANCELLED: Failure = { code: 'TROUPE_WEB_CANCELLED', kind: 'cancelled', me
 
 /** A call, until it has an answer, times out or is cancelled. */
 export class PendingCall {
-  /** Its input is as `encode` returns it. */
+  /** Its input is as `encodeInput` returns it. */
   readonly request: Target<string> & { readonly verb: 'ask'; readonly requestId: string };
-  /** The `user` of its operation, if the application has named one. */
-  readonly user: string | undefined;
   readonly result: Promise<unknown>;
   /** Whether an attempt that is over may have taken effect. */
   isRepeat = false;
@@ -24,16 +22,11 @@ export class PendingCall {
   #settle: (reply: unknown, error?: GatewayError) => void = () => {};
 
   /** @throws TROUPE_OPTION_INVALID, TROUPE_WEB_CANCELLED */
-  constructor(
-    target: Target<string>,
-    { signal, requestId = randomId(), timeout }: CallOptions,
-    userId: string | undefined,
-  ) {
+  constructor(target: Target<string>, { signal, requestId = randomId(), timeout }: CallOptions) {
     if (signal?.aborted) throw new GatewayError({ ...CANCELLED, cause: signal.reason });
     // The gateway would reject the whole frame, with the other calls in it.
     if (typeof requestId !== 'string') throw new GatewayError(unsendable('request id', 'It is not a string.'));
     this.request = { ...target, verb: 'ask', requestId };
-    this.user = userId === undefined ? undefined : namedUser(userId);
     this.#timeout = checkedTimeout(timeout);
     this.#deadline = Date.now() + this.#timeout;
     const timer = setTimeout(() => this.expire(), this.#timeout);

@@ -1,16 +1,15 @@
-/**
- * The WebSocket of a session. HTTP takes over again whenever it cannot be used. The client has one procedure to call, so
- * it writes the messages of oRPC's adapter itself: oRPC's link would make it half as large again.
- */
+/** The WebSocket of a session. It carries the frames of one group, and HTTP takes over whenever it cannot be used. */
 
 import { SOCKET_AGE_MAX, SOCKET_PROTOCOL } from '../contract.ts';
 import type { ClientOptions } from './options.ts';
+import type { Transport } from './transport.ts';
 
 /** After a socket has failed without having worked, the next is tried this many milliseconds later. */
 const COOLDOWN = 60_000;
 
 interface Opened {
   readonly socket: WebSocket;
+  readonly group: string;
   readonly authorization: string | null;
   readonly openedAt: number;
 }
@@ -26,23 +25,23 @@ interface Envelope {
 }
 
 export class Socket {
-  readonly #url: string;
+  readonly #transport: Transport;
   readonly #WebSocket: typeof WebSocket | undefined;
   readonly #onOpen: () => void;
   #opened: Opened | undefined = undefined;
   #notBefore = 0;
   #lastId = 0;
 
-  constructor(url: URL, options: ClientOptions, onOpen: () => void) {
-    this.#url = url.href.replace(/^http/, 'ws');
+  constructor(transport: Transport, options: ClientOptions, onOpen: () => void) {
+    this.#transport = transport;
     // A replaced `fetch` may add credentials, or reach the gateway in a way that a socket cannot.
     const fallback = options.fetch === undefined ? globalThis.WebSocket : undefined;
     this.#WebSocket = (options.WebSocket as typeof WebSocket | undefined) ?? fallback;
     this.#onOpen = onOpen;
   }
 
-  canSend(headers: Headers): boolean {
-    return this.#matches(headers) && this.#opened?.socket.readyState === 1;
+  canSend(group: string, headers: Headers): boolean {
+    return this.#matches(group, headers) && this.#opened?.socket.readyState === 1;
   }
 
   /** Yields the messages that answer a frame, until their end, the socket's end or the signal. */
@@ -72,7 +71,7 @@ export class Socket {
     socket.addEventListener('close', end);
     signal.addEventListener('abort', end);
     try {
-      socket.send(JSON.stringify({ i: id, p: { u: '/session', b: { json: frame } } }));
+      socket.send(JSON.stringify({ i: id, p: { b: { json: frame } } }));
       while (texts.length > 0 || !isDone)
         if (texts.length > 0) yield* texts.splice(0);
         else await new Promise<void>((resolve) => (wake = resolve));
@@ -87,21 +86,22 @@ export class Socket {
     this.#notBefore = 0;
   }
 
-  /** Opens a socket for these credentials, unless there is one. */
-  prepare(headers: Headers): void {
-    if (this.canSend(headers)) return this.#onOpen();
-    if (this.#matches(headers) && this.#opened?.socket.readyState === 0) return;
+  /** Opens a socket for this group and these credentials, unless there is one. */
+  prepare(group: string, headers: Headers): void {
+    if (this.canSend(group, headers)) return this.#onOpen();
+    if (this.#matches(group, headers) && this.#opened?.socket.readyState === 0) return;
     this.close();
     const openedAt = performance.now();
     if (this.#WebSocket === undefined || !fitsUpgrade(headers) || openedAt < this.#notBefore) return;
     this.#notBefore = openedAt + COOLDOWN;
     const authorization = headers.get('authorization');
     const hex = authorization?.replace(/./gs, (letter) => letter.charCodeAt(0).toString(16).padStart(2, '0'));
+    const url = this.#transport.urlOf(group).href.replace(/^http/, 'ws');
     try {
-      const socket = new this.#WebSocket(this.#url, [SOCKET_PROTOCOL, ...(hex ? [`${SOCKET_PROTOCOL}.${hex}`] : [])]);
+      const socket = new this.#WebSocket(url, [SOCKET_PROTOCOL, ...(hex ? [`${SOCKET_PROTOCOL}.${hex}`] : [])]);
       socket.addEventListener('open', this.#onOpen);
       socket.addEventListener('error', () => {});
-      this.#opened = { socket, authorization, openedAt };
+      this.#opened = { socket, group, authorization, openedAt };
     } catch {
       // The page's security policy forbids it.
     }
@@ -112,11 +112,12 @@ export class Socket {
     this.#opened = undefined;
   }
 
-  #matches(headers: Headers): boolean {
+  #matches(group: string, headers: Headers): boolean {
     const opened = this.#opened;
     return (
       fitsUpgrade(headers) &&
-      opened?.authorization === headers.get('authorization') &&
+      opened?.group === group &&
+      opened.authorization === headers.get('authorization') &&
       performance.now() - opened.openedAt < SOCKET_AGE_MAX
     );
   }

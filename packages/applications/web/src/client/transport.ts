@@ -1,7 +1,7 @@
 /** Sends one request to the gateway, and finds out whether a failed one can have reached it. */
 
 import { createParser } from 'eventsource-parser';
-import { type Failure, HEARTBEAT, RPC_PATH, serializer } from '../contract.ts';
+import { encode, type Failure, HEARTBEAT, SESSION_PATH } from '../contract.ts';
 import { GatewayError } from './gateway-error.ts';
 import { type ClientOptions, optionInvalid } from './options.ts';
 
@@ -11,13 +11,8 @@ export interface RequestFailure extends Failure {
   readonly retryAfter?: number;
 }
 
-/** A JSON body, or the data of server-sent events. */
-export type Result =
-  | { readonly body?: unknown; readonly events?: AsyncIterable<string>; readonly failure?: undefined }
-  | { readonly failure: RequestFailure };
-
 export const UNAUTHENTICATED = 'TROUPE_WEB_UNAUTHENTICATED';
-export const FORBIDDEN = 'TROUPE_WEB_FORBIDDEN';
+const FORBIDDEN = 'TROUPE_WEB_FORBIDDEN';
 export const NOT_FOUND = 'TROUPE_WEB_NOT_FOUND';
 
 /** A connection that delivers nothing for this many milliseconds is dead, even if the socket does not notice. */
@@ -31,13 +26,13 @@ export class Transport {
   readonly #options: ClientOptions;
 
   constructor(options: ClientOptions) {
-    this.#url = procedureUrl(options.url);
+    this.#url = gatewayUrl(options.url);
     this.#options = options;
   }
 
-  urlOf(path: string): URL {
+  urlOf(group: string): URL {
     const url = new URL(this.#url);
-    url.pathname += `/${path}`;
+    url.pathname = `${url.pathname.replace(/\/$/, '')}/${encodeURIComponent(group)}${SESSION_PATH}`;
     return url;
   }
 
@@ -46,9 +41,7 @@ export class Transport {
     const { headers } = this.#options;
     let given: Record<string, string> | undefined;
     try {
-      const result = typeof headers === 'function' ? headers({ isRejected }) : headers;
-      // An object is copied before the caller can change it.
-      given = typeof result?.then === 'function' ? await result : (result as typeof given);
+      given = typeof headers === 'function' ? await headers({ isRejected }) : headers;
     } catch (cause) {
       throw noCredentials(cause);
     }
@@ -59,23 +52,24 @@ export class Transport {
     }
   }
 
-  /** Never rejects. */
-  async post(path: string, body: string, given: Headers, signal: AbortSignal): Promise<Result> {
+  /** Resolves with the data of the response's events. @throws (rejects) a `RequestFailure` */
+  async post(group: string, body: string, given: Headers, signal: AbortSignal): Promise<AsyncIterable<string>> {
     const { fetch: send = fetch } = this.#options;
     const headers = new Headers(given);
     headers.set('content-type', 'application/json');
+    let failure: RequestFailure;
     try {
-      const request = new Request(this.urlOf(path), { method: 'POST', headers, body, signal });
+      const request = new Request(this.urlOf(group), { method: 'POST', headers, body, signal });
       // In Node.js, the request's own signal stops working when the request is garbage collected.
       const response = await send(request, { redirect: 'manual', signal });
       if (response.ok && response.body && response.headers.get('content-type')?.startsWith('text/event-stream'))
-        return { events: eventsOf(response.body) };
-      const parsed = bodyOf(await response.text());
-      return response.ok && Array.isArray(parsed) ? { body: parsed } : { failure: failureOf(response, parsed) };
+        return eventsOf(response.body);
+      failure = failureOf(response, await response.text());
     } catch (error) {
       const isUnsent = NOT_CONNECTED.includes((error as { cause?: { code: string } })?.cause?.code as string);
-      return { failure: isUnsent ? unreachable(error) : unanswered(error) };
+      failure = isUnsent ? unreachable(error) : unanswered(error);
     }
+    throw failure;
   }
 }
 
@@ -89,22 +83,10 @@ async function* eventsOf(body: ReadableStream<Uint8Array>): AsyncGenerator<strin
   }
 }
 
-/** Decodes the `{ json, meta }` of oRPC. Returns undefined for any other text. */
-function bodyOf(text: string): unknown {
-  try {
-    const { json, meta = [] } = JSON.parse(text);
-    return serializer.deserialize(json, meta);
-  } catch {
-    return undefined;
-  }
-}
-
 /** Returns the JSON of an `Encoded`, so that every attempt sends the same input, whatever the caller then does with it. */
-export function encode(input: unknown): string {
+export function encodeInput(input: unknown): string {
   try {
-    const [json, meta, , blobs] = serializer.serialize([input]);
-    if (blobs.length > 0) throw new TypeError('A Blob is not supported. Send a Uint8Array.');
-    return JSON.stringify([json, meta]);
+    return encode([input]);
   } catch (cause) {
     throw new GatewayError(unsendable('input', cause));
   }
@@ -117,16 +99,15 @@ export const unsendable = (what: string, cause: unknown): RequestFailure => ({
   cause,
 });
 
-function procedureUrl(url: string | URL): URL {
+function gatewayUrl(url: string | URL): URL {
   try {
     const parsed = new URL(url.toString(), (globalThis as { location?: { href: string } }).location?.href);
-    parsed.pathname = parsed.pathname.replace(/\/$/, '') + RPC_PATH;
     if (/^https?:$/.test(parsed.protocol)) return parsed;
   } catch {}
   throw optionInvalid(`Expected url to be the HTTP URL of a gateway, got ${url}.`);
 }
 
-export const unavailable = (message: string, cause?: unknown): RequestFailure => ({
+const unavailable = (message: string, cause?: unknown): RequestFailure => ({
   code: 'TROUPE_WEB_UNAVAILABLE',
   kind: 'unavailable',
   message,
@@ -157,11 +138,15 @@ const FOREIGN: Readonly<Record<number, Pick<Failure, 'code' | 'kind'>>> = {
   413: { code: 'TROUPE_WEB_TOO_LARGE', kind: 'invalid' },
 };
 
-function failureOf({ status, headers }: Response, body: unknown): RequestFailure {
+function failureOf({ status, headers }: Response, text: string): RequestFailure {
   const header = headers.get('retry-after') ?? '';
   const retryAfter = Number(header) * 1_000 || Date.parse(header) - Date.now() || 0;
-  const data = (body as { data?: Failure } | undefined)?.data;
-  if (data?.kind !== undefined) return { ...data, retryAfter };
+  try {
+    const failure: Failure = JSON.parse(text);
+    if (failure.code.startsWith('TROUPE_')) return { ...failure, retryAfter };
+  } catch {
+    // The response is from a proxy or from middleware.
+  }
   if (status === 408 || status === 429) return { ...unreachable(), retryAfter };
   if (status >= 500) return { ...unanswered(), retryAfter };
   return {

@@ -25,8 +25,8 @@ export interface Access<User> {
 }
 
 /**
- * Allows a request by returning true. It runs for every call, and whenever a stream connects. If it throws an error
- * other than Troupe's, a call fails and a followed stream tries again.
+ * Allows a request by returning true. It runs for every call, and at least every minute for a stream. If it throws an
+ * error other than Troupe's, a call fails and a followed stream tries again.
  */
 export type Authorize<User> = (access: Access<User>) => boolean | Promise<boolean>;
 

@@ -1,4 +1,4 @@
-/** Reads a request's body. Unlike oRPC's adapters, it accepts only JSON: no forms, files or event streams. */
+/** Reads a request's body. It accepts only JSON: no forms, files or event streams. */
 
 import { isTroupeError } from '@troupe/protocol';
 import { invalid, webError } from '../errors.ts';

@@ -1,6 +1,5 @@
 import type { Logger } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
-import type { CallRequest } from '../contract.ts';
 import { invalid, webError } from '../errors.ts';
 import {
   type Admitted,
@@ -15,6 +14,13 @@ import type { Limits } from './options.ts';
 const REQUEST_ID_MAX = 256;
 /** The ids of calls to plain actors that are remembered. The oldest is forgotten first. */
 const RECENT_MAX = 10_000;
+
+/** A call to a plain route. */
+interface CallRequest {
+  readonly key: string;
+  readonly input: unknown;
+  readonly requestId: string | undefined;
+}
 
 /** Passes a gateway's calls to their services. */
 export class Calls {
@@ -63,7 +69,7 @@ export class Calls {
     route: CallRoute,
     group: string,
     { user, name, key }: Admitted,
-    { requestId: given, isRepeat }: { readonly requestId?: string | undefined; readonly isRepeat: boolean },
+    { requestId: given, isRepeat = false }: { readonly requestId?: string | undefined; readonly isRepeat?: boolean },
   ): string {
     if (typeof given !== 'string' || given === '' || given.length > REQUEST_ID_MAX)
       throw invalid(`The request id must be a string of 1 to ${REQUEST_ID_MAX} characters.`);

@@ -34,7 +34,7 @@ interface Instance {
 const ABOUT_BODY = /^(content-(length|encoding|md5|digest)|digest|etag|transfer-encoding)$/;
 
 export function fastifyPlugin(responder: Responder, app: Instance): void {
-  if (!responder.sessionPath.startsWith(`${app.prefix}/`))
+  if (!`${responder.prefix}/`.startsWith(`${app.prefix}/`))
     throw optionInvalid("Fastify's prefix", "the start of the gateway's prefix", app.prefix);
   // The gateway reads bodies itself, within its limits. Fastify confines this to the plugin's routes.
   app.removeAllContentTypeParsers();
@@ -78,7 +78,7 @@ export function fastifyPlugin(responder: Responder, app: Instance): void {
   app.addHook('onRoute', (route) => {
     const wrapped = route.handler;
     route.handler = (request, reply) => {
-      const isOwnUpgrade = request.ws && urlOf(request.raw).pathname === responder.sessionPath;
+      const isOwnUpgrade = request.ws && responder.sessionGroupOf(urlOf(request.raw)) !== undefined;
       return (isOwnUpgrade ? answer : wrapped).call(app, request, reply);
     };
   });

@@ -1,7 +1,5 @@
 /** Describes the plain routes in an OpenAPI document. */
 
-import { OpenAPIGenerator } from '@orpc/openapi';
-import { type AnyProcedure, os } from '@orpc/server';
 import type { CallRoute, RouteTable, StreamRoute } from '../routes/route.ts';
 import type { Schema } from '../routes/schema.ts';
 
@@ -17,15 +15,13 @@ const FAILURE = {
   }),
 };
 
-export function documentOf(table: RouteTable, prefix: string): Promise<object> {
-  const router: Record<string, AnyProcedure> = {};
+export function documentOf(table: RouteTable, prefix: string): object {
+  const paths: Record<string, object> = {};
   for (const [group, routes] of table)
-    for (const [name, route] of routes) {
-      const [method, path] = [route.verb === 'ask' ? 'POST' : 'GET', `/${group}/{key}/${name}`] as const;
-      router[path] = os.route({ method, path, spec: operationOf(group, name, route) }).handler(() => {});
-    }
+    for (const [name, route] of routes)
+      paths[`/${group}/{key}/${name}`] = { [route.verb === 'ask' ? 'post' : 'get']: operationOf(group, name, route) };
   const info = { title: 'Troupe gateway', version: '1' };
-  return new OpenAPIGenerator().generate(router, { info, servers: [{ url: prefix || '/' }] });
+  return structuredClone({ openapi: '3.1.1', info, servers: [{ url: prefix || '/' }], paths });
 }
 
 function operationOf(group: string, name: string, { verb, schema }: CallRoute | StreamRoute): object {

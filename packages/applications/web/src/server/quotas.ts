@@ -61,7 +61,7 @@ export class BufferedBytes {
   }
 }
 
-export const tooManyStreams = (max: number): Error =>
+const tooManyStreams = (max: number): Error =>
   webError('TROUPE_WEB_OVERLOADED', `A user can have at most ${max} open streams. Close some.`);
 
 export class StreamQuota {

@@ -19,6 +19,8 @@ export interface Caller {
   readonly user: GatewayUser;
   readonly epoch: number;
   readonly arrival?: Arrival;
+  /** Runs `authenticate` for the same request. */
+  readonly authenticate: () => Promise<GatewayUser>;
 }
 
 interface Revocation {

@@ -5,10 +5,11 @@ import type { Logger } from '@troupe/actors';
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
 import type { ClientHost } from '@troupe/service-kit';
-import { type Item, serializer, type Target } from '../contract.ts';
+import { encode, type Item, type Target } from '../contract.ts';
 import { gap, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, type StreamRoute } from '../routes/route.ts';
 import { logFailure, mayRetry } from './failures.ts';
+import type { Limits } from './options.ts';
 
 /** The bounds on the delay before a service is tried again, in milliseconds. */
 export const RETRY = { min: 50, max: 2_000 } as const;
@@ -41,8 +42,8 @@ export interface Sink {
 const serializedItems = new WeakMap<Item, Serialized>();
 
 export function serialize({ value, error, cursor: given, replaces, isDone, mustConfirm }: Item): Serialized {
-  const content = error === undefined ? value : [error];
-  const json = content === undefined ? 'null' : JSON.stringify(serializer.serialize(content).slice(0, 2));
+  const content = error === undefined ? value : ([error] as const);
+  const json = content === undefined ? 'null' : encode(content);
   const cursor = replaces ? hash('sha256', json, 'base64url').slice(0, 22) : given;
   const text = `${json},${JSON.stringify({ cursor, replaces, isDone, mustConfirm, isError: error && true })}`;
   // One character outside Latin-1 doubles the size of a string.
@@ -76,6 +77,30 @@ export function admitStream(
     }
   };
   return admit({ ...route, authorize }, { user, key, name }, input, depth);
+}
+
+/** Later operations or values wait for a check, so it must end. Its late result is ignored. */
+export function withCheckTimeout<T>(
+  host: ClientHost,
+  { callTimeout }: Limits,
+  check: Promise<T>,
+  { group, name }: Target<unknown>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const cancelTimer = host.after(callTimeout, () => {
+      host.log.error(
+        { route: `${group}.${name}`, callTimeout },
+        "a gateway's authorize, schema or toPayload timed out",
+      );
+      reject(
+        webError(
+          'TROUPE_WEB_UNAVAILABLE',
+          `The request could not be checked within ${callTimeout} ms, and was not run. Try again later.`,
+        ),
+      );
+    });
+    void check.then(resolve, reject).then(cancelTimer);
+  });
 }
 
 /** Resolves when the source has ended or the signal has aborted. A followed source is opened again after an outage. */

@@ -1,21 +1,22 @@
-/** The streams of plain routes and of clients without a session. They keep nothing between connections. */
+/** The streams of plain routes. They keep nothing between connections. */
 
-import type { Failure, StreamRequest } from '../contract.ts';
-import { invalid, notFound, stopping, unauthenticated } from '../errors.ts';
+import { isSamePayload } from '@troupe/actors/internal';
+import { PERMISSION_LIFETIME, type StreamRequest } from '../contract.ts';
+import { stopping, unauthenticated, webError } from '../errors.ts';
 import type { Admitted, GatewayUser, StreamRoute } from '../routes/route.ts';
 import type { Surroundings } from '../session/session.ts';
 import { failureOf } from './failures.ts';
 import { Feed } from './feed.ts';
-import { type Format, PLAIN, RPC } from './formats.ts';
 import type { Link } from './link.ts';
-import { tooManyStreams } from './quotas.ts';
 import type { Caller } from './revocations.ts';
-import { admitStream, readSource } from './source.ts';
+import { admitStream, pause, readSource, withCheckTimeout } from './source.ts';
 
 interface Stream {
   readonly feed: Feed;
-  readonly index: number;
-  readonly signal: AbortSignal;
+  readonly route: StreamRoute;
+  readonly request: StreamRequest;
+  /** Set while the stream is authorized again. Its values wait meanwhile. */
+  check?: Promise<void> | undefined;
 }
 
 export class Streams {
@@ -27,25 +28,18 @@ export class Streams {
     this.#surroundings = surroundings;
   }
 
-  /** Opens streams on one connection. Each fails without affecting the others. */
-  openAll(caller: Caller, requests: readonly StreamRequest[]): Link {
-    if (!Array.isArray(requests) || !requests.every(isWellFormed)) throw invalid('Expected a list of streams.');
-    const { streamsPerUser } = this.#surroundings.limits;
-    if (requests.length > streamsPerUser) throw tooManyStreams(streamsPerUser);
-    const feed = this.#newFeed(caller, RPC);
-    for (const [index, request] of requests.entries()) {
-      const stream = { feed, index, signal: feed.add(index) };
-      void this.#run(stream, request, this.#admit(caller.user, stream, request));
-    }
-    return feed.link;
-  }
-
-  /** Opens one stream. It rejects if the stream is not allowed, so that the response has an error status. */
-  async open(caller: Caller, request: StreamRequest): Promise<Link> {
-    const feed = this.#newFeed(caller, PLAIN);
-    const stream = { feed, index: 0, signal: feed.add(0) };
+  /** Opens a stream. It rejects if the stream is not allowed, so that the response has an error status. */
+  async open(caller: Caller, route: StreamRoute, request: StreamRequest): Promise<Link> {
+    const { host, limits, revocations } = this.#surroundings;
+    revocations.mustBeCurrent(caller);
+    if (this.isClosed) throw stopping();
+    const feed = new Feed(host, limits.stallTimeout);
+    const stream = { feed, route, request };
     try {
-      void this.#run(stream, request, Promise.resolve(await this.#admit(caller.user, stream, request)));
+      this.#register(caller.user, stream);
+      const admitted = await admitStream(host.log, route, caller.user, request, limits.depth);
+      void this.#run(stream, admitted);
+      void this.#keepChecking(stream, caller, admitted);
       return feed.link;
     } catch (error) {
       feed.link.close();
@@ -54,23 +48,16 @@ export class Streams {
   }
 
   disconnect(userId: string): void {
-    for (const { feed } of this.#byUser.get(userId) ?? []) feed.fail(this.#failure(unauthenticated()));
+    for (const stream of this.#byUser.get(userId) ?? []) this.#fail(stream, unauthenticated());
   }
 
   close(): void {
     this.isClosed = true;
     for (const streams of this.#byUser.values())
-      for (const { feed } of streams) {
-        feed.fail(this.#failure(stopping()));
-        feed.link.shortenStallTimeout();
+      for (const stream of streams) {
+        this.#fail(stream, stopping());
+        stream.feed.link.shortenStallTimeout();
       }
-  }
-
-  #newFeed(caller: Caller, format: Format): Feed {
-    const { host, limits, revocations } = this.#surroundings;
-    revocations.mustBeCurrent(caller);
-    if (this.isClosed) throw stopping();
-    return new Feed(host, format, limits.stallTimeout);
   }
 
   #register({ id, expiresAt = Infinity }: GatewayUser, stream: Stream): void {
@@ -78,9 +65,9 @@ export class Streams {
     const release = quotas.streams.take(id);
     const own = this.#byUser.get(id) ?? new Set();
     this.#byUser.set(id, own.add(stream));
-    const expire = (): void => stream.feed.fail(this.#failure(unauthenticated()));
+    const expire = (): void => this.#fail(stream, unauthenticated());
     const cancelExpiry = expiresAt === Infinity ? undefined : host.after(Math.max(0, expiresAt - host.wall()), expire);
-    stream.signal.addEventListener('abort', () => {
+    stream.feed.signal.addEventListener('abort', () => {
       cancelExpiry?.();
       release();
       own.delete(stream);
@@ -88,36 +75,48 @@ export class Streams {
     });
   }
 
-  async #admit(user: GatewayUser, stream: Stream, request: StreamRequest): Promise<[StreamRoute, Admitted]> {
-    const { host, table, limits } = this.#surroundings;
-    this.#register(user, stream);
-    const route = table.get(request.group)?.get(request.name);
-    if (route === undefined || route.verb === 'ask' || route.verb !== request.verb) throw notFound();
-    return [route, await admitStream(host.log, route, user, request, limits.depth)];
-  }
-
-  async #run(stream: Stream, request: StreamRequest, admission: Promise<[StreamRoute, Admitted]>): Promise<void> {
-    const { feed, index, signal } = stream;
+  async #run(stream: Stream, admitted: Admitted): Promise<void> {
+    const { feed, route, request } = stream;
     try {
-      const [route, admitted] = await admission;
       await readSource(this.#surroundings.host, route, admitted, {
-        signal,
+        signal: feed.signal,
         cursor: request.cursor,
         reportsGaps: false,
-        push: (item, { cursor }) => feed.push({ ...item, index, cursor }),
+        async push(item, { cursor }) {
+          if (stream.check !== undefined) await stream.check;
+          await feed.push({ ...item, cursor });
+        },
       });
-      await feed.push({ index, isDone: true });
-    } catch (cause) {
-      if (!signal.aborted) await feed.push({ index, error: this.#failure(cause, `${request.group}.${request.name}`) });
+      feed.close({ isDone: true });
+    } catch (error) {
+      this.#fail(stream, error);
     }
   }
 
-  #failure(error: unknown, route = ''): Failure {
-    return failureOf(error, this.#surroundings.host.log, route);
+  /** Checks the stream's own request again, because a reader such as curl does not reconnect. */
+  async #keepChecking(stream: Stream, caller: Caller, first: Admitted): Promise<void> {
+    const { host, limits } = this.#surroundings;
+    const { feed, route, request } = stream;
+    async function check(): Promise<void> {
+      const user = await caller.authenticate();
+      if (user.id !== first.user.id) throw unauthenticated();
+      const { payload } = await admitStream(host.log, route, user, request, limits.depth);
+      if (!isSamePayload(first.payload, payload))
+        throw webError(
+          'TROUPE_WEB_UNAVAILABLE',
+          'The payload changed when the stream was authorized again. Open it again.',
+        );
+    }
+    while (true) {
+      await pause(host, PERMISSION_LIFETIME, feed.signal);
+      if (feed.signal.aborted) return;
+      stream.check = withCheckTimeout(host, limits, check(), request).catch((error) => this.#fail(stream, error));
+      await stream.check;
+      stream.check = undefined;
+    }
+  }
+
+  #fail({ feed, request: { group, name } }: Stream, error: unknown): void {
+    if (!feed.signal.aborted) feed.close({ error: failureOf(error, this.#surroundings.host.log, `${group}.${name}`) });
   }
 }
-
-const isWellFormed = (request: Partial<StreamRequest> | null): boolean =>
-  [request?.verb, request?.group, request?.name, request?.key, request?.cursor ?? ''].every(
-    (field) => typeof field === 'string',
-  );

@@ -40,7 +40,7 @@ export function listenForUpgrades(responder: Responder, server: Server, Sockets:
   const cookies = new WeakMap<IncomingMessage, string[]>();
   handshakes.on('headers', (lines, request) => lines.push(...(cookies.get(request) ?? [])));
   const isOwn = (request: IncomingMessage): boolean =>
-    isHandshake(request) && urlOf(request).pathname === responder.sessionPath;
+    isHandshake(request) && responder.sessionGroupOf(urlOf(request)) !== undefined;
   const hasListener = (request: IncomingMessage): boolean =>
     server.listeners('upgrade').some((listener) => (listener as Listener).isOwn?.(request) ?? true);
   const selector = server as { shouldUpgradeCallback?: (request: IncomingMessage) => boolean };

@@ -2,22 +2,14 @@
 
 import { isTroupeError } from '@troupe/protocol';
 import { nextPause } from '@troupe/protocol/internal';
-import {
-  decode,
-  FRAME_OPERATIONS_MAX,
-  type Frame,
-  type Message,
-  namedUser,
-  type Operation,
-  type Receipt,
-} from '../contract.ts';
+import { decode, FRAME_OPERATIONS_MAX, type Frame, type Message, namedUser, type Operation } from '../contract.ts';
 import { invalid, notFound, stopping, tooDeep, unauthenticated, webError } from '../errors.ts';
 import { type Admitted, admit, type GatewayUser, KEY_LENGTH_MAX, scopedId } from '../routes/route.ts';
 import { isDeeperThan } from '../routes/schema.ts';
 import { failureOf } from '../server/failures.ts';
 import { Link } from '../server/link.ts';
 import type { Caller } from '../server/revocations.ts';
-import { admitStream, RETRY } from '../server/source.ts';
+import { admitStream, RETRY, withCheckTimeout } from '../server/source.ts';
 import { Homes } from './homes.ts';
 import type { Admission, Surroundings } from './session.ts';
 import { type Address, type Home, Sessions } from './sessions.ts';
@@ -29,6 +21,15 @@ const DEPTH_MAX = 1_100;
 
 /** Such a frame is read even if its user has too many waiting calls, because it may confirm or close something. */
 export const isSmallFrame = (bytes: number): boolean => bytes <= 4_096;
+
+/** The request or the socket that a frame has come on. */
+interface Channel {
+  /** The group in its path. */
+  readonly group: string;
+  /** The milliseconds since it passed the application's guards. */
+  readonly age: number;
+  readonly canUpgrade: boolean;
+}
 
 export class Exchanges {
   readonly #sessions: Sessions;
@@ -44,33 +45,33 @@ export class Exchanges {
     this.#homes = new Homes(surroundings.host, this.#sessions);
   }
 
-  /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE */
-  async open(caller: Caller, body: unknown, connection: Pick<Receipt, 'canUpgrade' | 'tokens'>): Promise<Link> {
+  /** @throws (rejects) TROUPE_WEB_REQUEST_INVALID, TROUPE_WEB_TOO_LARGE, TROUPE_WEB_UNAVAILABLE, TROUPE_WEB_USER_CHANGED */
+  async open(caller: Caller, body: unknown, { group, age, canUpgrade }: Channel): Promise<Link> {
     const { host, limits, revocations } = this.#surroundings;
     const { user } = caller;
-    const frame = frameOf(body);
+    const frame = frameOf(body, group);
+    if (frame.user !== undefined && frame.user !== namedUser(user.id) && frame.user !== scopedId(user))
+      throw webError(
+        'TROUPE_WEB_USER_CHANGED',
+        "The credentials belong to another user than the client's, so the request was not run. Create a client for each user, and pass the id that authenticate returns as user.",
+      );
     const { home: homeId = this.#homes.id } = frame;
     const home = await this.#homes.find(homeId);
     if (this.#isClosed) throw stopping();
     revocations.mustBeCurrent(caller);
     const revokedAt = revocations.lastOf(user.id);
-    const isOwner = frame.owner === undefined || frame.owner === scopedId(user);
-    const attached = isOwner ? await home?.attach(user.id, frame, `${this.#homes.id} ${revokedAt}`) : undefined;
+    const attached = await home?.attach(user.id, frame, { grantor: `${this.#homes.id} ${revokedAt}`, group, age });
     if (home === undefined || attached === undefined) {
-      const first: Message = {
-        isLost: true,
-        user: scopedId(user),
-        ...(home ? !isOwner && { isUserChanged: true } : { isHomeUnknown: true }),
-      };
+      const first: Message = { isLost: true, ...(home === undefined && { isHomeUnknown: true }) };
       return new Link(host, { first, read: (deliver) => deliver(undefined), close() {} }, limits.stallTimeout);
     }
-    const { accepted, retryAfter, window, unchecked, hasStreams } = attached;
+    const { accepted, retryAfter, window, unchecked, unguarded, hasStreams } = attached;
     const address = { userId: user.id, session: frame.session, link: attached.link };
     const own = home === this.#sessions ? this.#sessions.sessionOf(address) : undefined;
     const link: Link = new Link(
       host,
       {
-        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, window, ...connection } },
+        first: { receipt: { home: homeId, user: scopedId(user), accepted, retryAfter, window, unguarded, canUpgrade } },
         read: (deliver) =>
           own === undefined ? void Promise.resolve(home.read(address)).then(deliver) : own.read(address.link, deliver),
         close: () => {
@@ -128,7 +129,7 @@ export class Exchanges {
     const deadline = host.now() + Math.min(limits.callTimeout, operation.timeout ?? Infinity);
     for (let delay: number = RETRY.min; ; delay = nextPause(RETRY, delay)) {
       try {
-        const { payload } = await this.#withTimeout(this.#admit(user, operation), operation);
+        const { payload } = await withCheckTimeout(host, limits, this.#admit(user, operation), operation);
         const action = table.get(operation.group)?.get(operation.name)?.action;
         return { action, payload, expiresAt: user.expiresAt ?? Infinity };
       } catch (error) {
@@ -140,34 +141,11 @@ export class Exchanges {
     }
   }
 
-  /** Later operations on the key wait for a check, so it must end. Its late result is ignored. */
-  #withTimeout(check: Promise<Admitted>, { group, name }: Operation<string>): Promise<Admitted> {
-    const { host, limits } = this.#surroundings;
-    const { callTimeout } = limits;
-    return new Promise((resolve, reject) => {
-      const cancelTimer = host.after(callTimeout, () => {
-        host.log.error(
-          { route: `${group}.${name}`, callTimeout },
-          "a gateway's authorize, schema or toPayload timed out",
-        );
-        reject(
-          webError(
-            'TROUPE_WEB_UNAVAILABLE',
-            `The request could not be checked within ${callTimeout} ms, and was not run. Try again later.`,
-          ),
-        );
-      });
-      void check.then(resolve, reject).then(cancelTimer);
-    });
-  }
-
   #admit(user: GatewayUser, operation: Operation<string>): Promise<Admitted> {
     const { host, table, limits } = this.#surroundings;
     const { verb, group, name, key } = operation;
     const route = table.get(group)?.get(name);
     if (route === undefined || route.verb !== verb) throw notFound();
-    if (operation.user !== undefined && operation.user !== namedUser(user.id) && operation.user !== scopedId(user))
-      throw webError('TROUPE_WEB_USER_CHANGED', 'The call was made by another user, and was not run as this one.');
     const input = inputOf(operation);
     if (route.verb === 'ask') return admit(route, { user, key, name }, input, limits.depth);
     return admitStream(host.log, route, user, { group, name, key, input }, limits.depth);
@@ -188,12 +166,12 @@ const isName = (value: unknown): boolean => typeof value === 'string' && value.l
 const areIds = (ids: unknown): boolean => Array.isArray(ids) && ids.every(isCount);
 
 /** Returns the known fields of a frame. Inputs become text, which has a size and can go to another process. */
-function frameOf(body: unknown): Frame<string> {
-  const { session, home, owner, serial, received, isResumed, hold, operations, closed, paused } = (body ?? {}) as Frame;
+function frameOf(body: unknown, group: string): Frame<string> {
+  const { session, home, user, serial, received, isResumed, hold, operations, closed, paused } = (body ?? {}) as Frame;
   const isValid =
     isName(session) &&
     (home === undefined || isName(home)) &&
-    (owner === undefined || isName(owner)) &&
+    (user === undefined || typeof user === 'string') &&
     isCount(serial) &&
     isCount(received) &&
     isDuration(hold) &&
@@ -203,17 +181,18 @@ function frameOf(body: unknown): Frame<string> {
     operations.length <= FRAME_OPERATIONS_MAX;
   if (!isValid) throw invalid('Expected a frame of a session.');
   const rest = { operations: operations.map(operationOf), closed, paused };
-  return { session, home, owner, serial, received, isResumed: isResumed === true, hold, ...rest };
+  if (rest.operations.some((each) => each.group !== group)) throw invalid(`Expected only operations of '${group}'.`);
+  return { session, home, user, serial, received, isResumed: isResumed === true, hold, ...rest };
 }
 
 function operationOf(given: Operation | null): Operation<string> {
-  const { id, verb, group, name, key, input, isRepeat, cursor, requestId, timeout, user } = given ?? ({} as Operation);
+  const { id, verb, group, name, key, input, isRepeat, cursor, requestId, timeout } = given ?? ({} as Operation);
   const isValid =
     isCount(id) &&
     isDuration(timeout) &&
     Array.isArray(input) &&
     [verb, group, name, key].every((field) => typeof field === 'string') &&
-    [cursor, requestId, user].every((field) => field === undefined || typeof field === 'string');
+    [cursor, requestId].every((field) => field === undefined || typeof field === 'string');
   if (!isValid) throw invalid('Expected a call or a stream.');
   if (isDeeperThan(input, DEPTH_MAX)) throw tooDeep();
   return {
@@ -228,6 +207,5 @@ function operationOf(given: Operation | null): Operation<string> {
     cursor,
     requestId,
     timeout,
-    user,
   };
 }

@@ -4,7 +4,7 @@ import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Frame } from '../contract.ts';
 import type { Batch } from '../server/link.ts';
-import { type Admission, type Attached, Session, type Surroundings } from './session.ts';
+import { type Admission, type Attached, type Carrier, Session, type Surroundings } from './session.ts';
 
 /** The idle sessions that are kept in case their last answers were lost, in bytes. The oldest is ended first. */
 const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [0, 2 ** 13]);
@@ -24,7 +24,7 @@ export interface Address {
 /** The gateway that has a session. */
 export interface Home {
   /** Resolves with undefined if the session does not exist. */
-  attach(userId: string, frame: Frame<string>, grantor?: string): Attached | undefined | Promise<Attached | undefined>;
+  attach(userId: string, frame: Frame<string>, carrier: Carrier): Attached | undefined | Promise<Attached | undefined>;
   admit(address: Address, id: number, admission: Admission): unknown;
   read(address: Address): Promise<Batch> | undefined | Promise<Batch | undefined>;
   detach(address: Address): unknown;
@@ -54,14 +54,14 @@ export class Sessions implements Home {
     };
   }
 
-  attach(userId: string, frame: Frame<string>, grantor = ''): Attached | undefined {
+  attach(userId: string, frame: Frame<string>, carrier: Carrier): Attached | undefined {
     const isFirst = frame.home === undefined && frame.received === 0;
     const session =
       this.#byUser.get(userId)?.get(frame.session) ?? (isFirst ? this.#create(userId, frame.session) : undefined);
     if (!session?.canAttach(frame)) return undefined;
     // It must not be reclaimed for the sake of its own new streams.
     this.#unlist(session);
-    return session.attach(frame, grantor);
+    return session.attach(frame, carrier);
   }
 
   admit(address: Address, id: number, admission: Admission, isRemote = false): void {

@@ -1,10 +1,9 @@
-/** Carries the frames and messages of sessions on WebSockets, in the envelopes of oRPC's adapter. */
+/** Carries the frames and messages of sessions on WebSockets. */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { threshold } from '@troupe/protocol/internal';
-import { type Message, SOCKET_AGE_MAX } from '../contract.ts';
+import { type Message, PERMISSION_LIFETIME } from '../contract.ts';
 import { invalid, webError } from '../errors.ts';
-import type { GatewayUser } from '../routes/route.ts';
 import { parseJson } from '../server/body.ts';
 import { failureOf } from '../server/failures.ts';
 import type { Link } from '../server/link.ts';
@@ -28,7 +27,9 @@ type Handshake = (onOpen: (socket: WebSocket) => void) => void;
 
 interface Connection {
   readonly socket: WebSocket;
-  readonly request: GatewayRequest;
+  /** The group in the path of the upgrade. */
+  readonly group: string;
+  readonly openedAt: number;
   readonly caller: Caller;
   /** Restores the async context that the application's middleware gave the upgrade. */
   readonly inContext: <T>(work: () => T) => T;
@@ -50,19 +51,13 @@ export class Sockets {
   isAvailable = false;
   readonly #surroundings: Surroundings;
   readonly #exchanges: Exchanges;
-  readonly #authenticate: (request: GatewayRequest) => Promise<GatewayUser>;
   /** The upgrades that are on their way through the application's guards, by their `Sec-WebSocket-Key`. */
   readonly #expected = new Map<string | undefined, { readonly handshake: Handshake; readonly epoch: number }>();
   readonly #connections = new Set<Connection>();
 
-  constructor(
-    surroundings: Surroundings,
-    exchanges: Exchanges,
-    authenticate: (request: GatewayRequest) => Promise<GatewayUser>,
-  ) {
+  constructor(surroundings: Surroundings, exchanges: Exchanges) {
     this.#surroundings = surroundings;
     this.#exchanges = exchanges;
-    this.#authenticate = authenticate;
   }
 
   /** A frame is a string within a message, where escapes can double it. */
@@ -79,13 +74,14 @@ export class Sockets {
   }
 
   /** Completes the handshake, if the request is an upgrade. */
-  accept(request: GatewayRequest, user: GatewayUser): boolean {
+  accept(request: GatewayRequest, { user, authenticate }: Caller, group: string): boolean {
     const key = request.headers['sec-websocket-key'];
     const expected = this.#expected.get(key);
     if (expected === undefined) return false;
     this.#expected.delete(key);
-    const caller = { user, epoch: expected.epoch };
-    const rest = { request, caller, inContext: AsyncLocalStorage.snapshot(), frames: 0, isRetired: false };
+    const caller = { user, authenticate, epoch: expected.epoch };
+    const openedAt = this.#surroundings.host.now();
+    const rest = { group, openedAt, caller, inContext: AsyncLocalStorage.snapshot(), frames: 0, isRetired: false };
     expected.handshake((socket) => this.#serve({ socket, links: new Set(), ...rest }));
     return true;
   }
@@ -101,7 +97,7 @@ export class Sockets {
 
   #serve(connection: Connection): void {
     const { socket } = connection;
-    const cancelTimer = this.#surroundings.host.after(2 * SOCKET_AGE_MAX, () => this.#retire(connection));
+    const cancelTimer = this.#surroundings.host.after(PERMISSION_LIFETIME, () => this.#retire(connection));
     this.#connections.add(connection);
     socket.on('error', () => socket.terminate());
     // Automatic answers would pile up for a peer that does not read.
@@ -152,8 +148,10 @@ export class Sockets {
     try {
       if (connection.isRetired || Buffer.byteLength(text) > this.#surroundings.limits.bodyBytes)
         throw webError('TROUPE_WEB_UNAVAILABLE', 'The socket does not take this frame. Send it as a request.');
-      const user = await this.#authenticate(connection.request);
-      link = await this.#exchanges.open({ ...connection.caller, user }, parseJson(text), { canUpgrade: true });
+      const { caller, group, openedAt } = connection;
+      const user = await caller.authenticate();
+      const age = this.#surroundings.host.now() - openedAt;
+      link = await this.#exchanges.open({ ...caller, user }, parseJson(text), { group, age, canUpgrade: true });
     } catch (error) {
       yield JSON.stringify({ error: failureOf(error, this.#surroundings.host.log, 'session') } satisfies Message);
       return;
