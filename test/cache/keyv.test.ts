@@ -1,6 +1,5 @@
 import { createCache } from 'cache-manager';
 import Keyv from 'keyv';
-import Keyv6 from 'keyv6';
 import { createSystem } from 'troupe';
 import { keyvStore, start } from 'troupe/cache';
 import { afterAll, expect, it } from 'vitest';
@@ -37,23 +36,21 @@ it('rejects anything but a cache', () => {
 });
 
 it.each([
-  [5, () => new Keyv({ store: keyvStore(cache), namespace: 'five' }), false, true],
-  [5, () => new Keyv(keyvStore(cache)), false, true],
-  [6, () => new Keyv6({ store: keyvStore(cache), namespace: 'six' }), [true, false], [true]],
-  [6, () => new Keyv6(keyvStore(cache)), [true, false], [true]],
-])('answers batches as Keyv %i expects', async (_, create, someDeleted, allDeleted) => {
-  const keyv = create() as Keyv;
+  ['an option', () => new Keyv({ store: keyvStore(cache), namespace: 'batches' })],
+  ['its only argument', () => new Keyv(keyvStore(cache))],
+])('answers batches if Keyv gets the adapter as %s', async (_name, create) => {
+  const keyv = create();
   const entries = ['a', 'b', 'a'].map((key, value) => ({ key, value, ttl: 600_000 }));
   expect(await keyv.setMany(entries)).toEqual([true, true, true]);
   expect(await keyv.getMany(['b', 'absent', 'a', 'b'])).toEqual([1, undefined, 2, 1]);
-  expect(await keyv.deleteMany(['a', 'absent'])).toEqual(someDeleted);
+  expect(await keyv.deleteMany(['a', 'absent'])).toEqual([true, false]);
   expect(await keyv.hasMany(['a', 'b'])).toEqual([false, true]);
-  expect(await keyv.deleteMany(['b'])).toEqual(allDeleted);
+  expect(await keyv.deleteMany(['b'])).toEqual([true]);
   expect(await Promise.all([keyv.getMany([]), keyv.setMany([]), keyv.hasMany([])])).toEqual([[], [], []]);
 });
 
-it('serves batches of thousands of keys, and clears only its namespace in Keyv 6', async () => {
-  const create = (namespace: string) => new Keyv6({ store: keyvStore(cache), namespace });
+it('serves batches of thousands of keys, and clears only its namespace', async () => {
+  const create = (namespace: string) => new Keyv({ store: keyvStore(cache), namespace });
   const [keyv, other] = [create('large'), create('other')];
   const keys = Array.from({ length: 12_000 }, (_, index) => `${index}`);
   const all = keys.map(() => true);
