@@ -43,7 +43,7 @@ onEveryHost('an orderly stop', {}, (stage) => {
     const quick = await spawn(counter(), { shutdown: 500 });
     quick.tell.work(600_000);
     for (let n = 0; n < 3; n++) quick.tell.work(0);
-    await expect(stage.system.stop(quick)).rejects.toMatchObject({ code: DISCARDED, data: { count: 3 } });
+    await expect(stage.system.stop(quick)).rejects.toMatchObject({ code: DISCARDED, data: { count: 4 } });
     await expect(quick.ask.work(0)).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
   });
 });
@@ -76,7 +76,7 @@ describe.each(['inline', 2] as const)('disposing a system with nodes: %s', (node
     const system = await create();
     const clerk = await system.spawn(Clerk, counter(), { shutdown: 500 });
     for (let n = 0; n < 3; n++) clerk.tell.work(600_000);
-    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 2 } });
+    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 3 } });
     expect((await system.whenEnded).kind).toBe('shutdown');
   });
 });
@@ -88,6 +88,12 @@ const Waiter = defineActor(import.meta, 'Waiter', {
     async poll(_state, _none: undefined, ctx) {
       while (!ctx.signal.aborted) await ctx.sleep(10);
     },
+    async write({ shared }, delay: number, ctx) {
+      const { signal } = ctx;
+      await ctx.sleep(delay);
+      if (!signal.aborted) Atomics.add(shared, 0, 10);
+    },
+    hang: () => new Promise<void>(() => {}),
     sleep: (_state, delay: number, ctx) => ctx.sleep(delay),
     putAside: (_state, _none: undefined, ctx) => ctx.stash(),
     stop: async (_state, ref: Ref<unknown>, ctx) => await ctx.stop(ref),
@@ -101,15 +107,41 @@ const Waiter = defineActor(import.meta, 'Waiter', {
 describe('in virtual time', () => {
   const waiter = (system: TestSystem, shared = counter()) => system.spawn(Waiter, shared);
 
-  it('interrupts a last handler that watches its signal, or sleeps beyond the shutdown time', async () => {
+  it('lets the last handler finish although it has read its signal', async () => {
     await using system = testSystem();
-    const [polls, sleeps] = [await waiter(system), await waiter(system)];
-    polls.tell.poll();
-    sleeps.tell.sleep(60_000);
+    const shared = counter();
+    const ref = await waiter(system, shared);
+    ref.tell.write(1_000);
     await system.settle();
-    const before = system.now;
-    await Promise.all([system.stop(polls), system.stop(sleeps)]);
-    expect(system.now).toBe(before);
+    const stopped = system.stop(ref);
+    await system.advance(1_000);
+    await stopped;
+    expect(shared[0]).toBe(11);
+  });
+
+  it('interrupts a loop that watches its signal after the shutdown time, without an error', async () => {
+    await using system = testSystem();
+    const hooks = counter();
+    const ref = await waiter(system, hooks);
+    ref.tell.poll();
+    const stopped = system.stop(ref);
+    await system.advance(5_000);
+    await stopped;
+    expect(hooks[0]).toBe(1);
+  });
+
+  it('counts a tell whose handler sleeps beyond the shutdown time, and does not wait for it', async () => {
+    await using system = testSystem();
+    const ref = await waiter(system);
+    ref.tell.sleep(60_000);
+    await system.settle();
+    await expect(system.stop(ref)).rejects.toMatchObject({ code: DISCARDED, data: { count: 1 } });
+  });
+
+  it('counts a tell whose handler is revoked', async () => {
+    const system = testSystem();
+    (await waiter(system)).tell.hang();
+    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 1 } });
   });
 
   it('runs the stopped hook although the earlier messages have used up the time', async () => {
@@ -119,7 +151,7 @@ describe('in virtual time', () => {
     for (let n = 0; n < 5; n++) ref.tell.sleep(2_000);
     const stopped = system.stop(ref).catch(({ data }) => data);
     await system.advance(5_000);
-    expect([await stopped, hooks[0]]).toEqual([{ count: 2 }, 1]);
+    expect([await stopped, hooks[0]]).toEqual([{ count: 3 }, 1]);
   });
 
   it('waits for the work of ctx.later that an earlier tell has begun', async () => {
@@ -146,7 +178,7 @@ describe('in virtual time', () => {
     const system = testSystem();
     const ref = await waiter(system);
     for (let n = 0; n < 3; n++) ref.tell.sleep(60_000);
-    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 2 } });
+    await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 3 } });
   });
 
   it('does not wait for an actor that is waiting for the caller of the stop', async () => {

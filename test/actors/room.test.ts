@@ -50,7 +50,8 @@ async function runProducers(system: System, { producers, sink: options }: Progra
     const plan: Plan = { producer, rows, isAwaited, unchecked, stopAt };
     if (node === 'outside') return await produce(plan, sink, { kernel: system.kernel, sleep });
     const actor = await system.spawn(Producer, plan, { node });
-    actor.tell.produce(sink);
+    // A stop interrupts the handler of an ask that has read its signal. It would let that of a tell finish.
+    actor.ask.produce(sink, { timeout: 60_000 }).catch(() => {});
     if (!('after' in stop)) return;
     await sleep(20 + stop.after);
     await system.stop(actor);

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Timekeeper } from './fixtures/timekeeper.ts';
-import { onEveryHost } from './hosts.ts';
+import { discard, onEveryHost } from './hosts.ts';
 
 onEveryHost('timers', {}, (stage) => {
   const spawn = () => stage.system.spawn(Timekeeper, stage.journal, { node: stage.there });
@@ -62,7 +62,7 @@ onEveryHost('timers', {}, (stage) => {
     const before = stage.count('deadLetters');
     keeper.tell.beatWhileBusy(1);
     await stage.until(() => stage.count('deadLetters') > before);
-    await stage.system.stop(keeper);
+    await discard(stage.system, keeper);
     const letters = stage.system.deadLetters.list().filter(({ target }) => (target as unknown) === keeper);
     const of = (reason: string): number => letters.filter((letter) => letter.reason === reason).length;
     expect(of('overflow')).toBeGreaterThan(0);

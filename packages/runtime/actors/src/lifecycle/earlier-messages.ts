@@ -10,7 +10,7 @@
 import type { AskRequest } from '../ask/ask-request.ts';
 import type { PendingAsk } from '../ask/pending-ask.ts';
 import { TimerMessage } from '../cell/actor-timers.ts';
-import { ASK, type Cell, KIND_MASK } from '../cell/cell.ts';
+import { ASK, type Cell, Flag, KIND_MASK } from '../cell/cell.ts';
 import { Signal } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Timer } from '../kernel/timers.ts';
@@ -25,10 +25,12 @@ const CYCLE_CHECK: Milliseconds = 100;
 const HANDLER_MAX = CHILD_DEFAULTS.shutdown as Milliseconds;
 
 export interface WaitOptions {
-  /** The part of the actor's `shutdown` time that has already passed. */
+  /** The part of the actor's `shutdown` time that has already passed. Infinity if its handler has caused the stop. */
   readonly used?: Milliseconds;
   /** The actor that may be waiting for the stop. */
   readonly by?: ActorRef | undefined;
+  /** Called if the handler of an earlier tell is still running when the time is up, and then throws or is revoked. */
+  readonly onHandlerLost?: () => void;
 }
 
 /** What was left of the earlier messages when the actor took the marker. */
@@ -43,6 +45,7 @@ export class EarlierMessages {
   private readonly cell: Cell;
   private readonly since: Milliseconds;
   private readonly onEnd: (unhandled: number) => void;
+  private readonly onHandlerLost: (() => void) | undefined;
   /** The longest wait. It applies if the `shutdown` time is unlimited and only the running handler is awaited. */
   private readonly timeMax: Milliseconds;
   /** Whether the handler that was running at the start is still running. */
@@ -64,12 +67,15 @@ export class EarlierMessages {
     const timeMax = hasMessages || Number.isFinite(time) ? Number.POSITIVE_INFINITY : HANDLER_MAX;
     if (time > 0 && (hasMessages || mustFinish(cell, Math.min(time, timeMax))))
       new EarlierMessages(cell, options, timeMax, onEnd);
-    else onEnd(unhandledTells(cell));
+    else {
+      if (options.used !== Number.POSITIVE_INFINITY) watchHandler(cell, options.onHandlerLost);
+      onEnd(unhandledTells(cell));
+    }
   }
 
   private constructor(
     cell: Cell,
-    { used = 0, by }: WaitOptions,
+    { used = 0, by, onHandlerLost }: WaitOptions,
     timeMax: Milliseconds,
     onEnd: (unhandled: number) => void,
   ) {
@@ -79,6 +85,7 @@ export class EarlierMessages {
     this.since = timers.now() - used;
     this.timeMax = timeMax;
     this.onEnd = onEnd;
+    this.onHandlerLost = onHandlerLost;
     this.isSameHandler = cell.isBusy;
     if (cell.isBusy)
       (cold.idle ??= []).push(() => {
@@ -94,7 +101,7 @@ export class EarlierMessages {
 
   /** Ends the wait because the actor is stopping for another reason. Call it before the mailbox is emptied. */
   abandon(): void {
-    const unhandled = this.close();
+    const unhandled = this.cutShort();
     (this.cell.ensureCold().ends ??= new Set()).add(() => this.onEnd(unhandled));
   }
 
@@ -156,7 +163,7 @@ export class EarlierMessages {
     cold.hasWaited = true;
     // A handler that nothing can interrupt does not get its time twice.
     cold.isOverdue = this.isSameHandler && cell.ctx?.isInterruptible === false && cell.policy.shutdown !== 'infinity';
-    this.onEnd(this.close());
+    this.onEnd(this.cutShort());
   }
 
   /** The caller cannot answer an ask while it awaits the stop, so an ask to it that stays open ends the wait. */
@@ -167,6 +174,12 @@ export class EarlierMessages {
       if (ask !== undefined && ask === previous) this.onEnd(this.close());
       else this.watchCycle(by, ask);
     });
+  }
+
+  /** Like `close`, when the running handler is about to be interrupted. */
+  private cutShort(): number {
+    if (this.parked === undefined) watchHandler(this.cell, this.onHandlerLost);
+    return this.close();
   }
 
   private close(): number {
@@ -192,18 +205,34 @@ const isSent = ({ type }: Cell, { kind, origin }: Taken): boolean =>
 const isTell = (cell: Cell, message: Taken): boolean => (message.kind & ASK) === 0 && isSent(cell, message);
 
 /**
- * Whether the running handler must be given time. One that has taken `ctx.signal` expects to be interrupted, and one
- * that sleeps for longer cannot finish anyway.
+ * Whether the running handler must be given time. One that sleeps for longer cannot finish anyway. The handler of an ask
+ * that has read `ctx.signal` expects to be interrupted, and its caller gets the outcome.
  */
 function mustFinish(cell: Cell, time: Milliseconds): boolean {
   const { ctx, kernel } = cell;
-  if (!cell.isBusy || ctx === undefined || ctx.hasTakenSignal) return false;
-  if (ctx.sleeps > 0 && ctx.sleepsUntil > kernel.timers.now() + time) return false;
+  if (ctx !== undefined && ctx.sleeps > 0 && ctx.sleepsUntil > kernel.timers.now() + time) return false;
+  const message = running(cell);
+  return message !== undefined && (ctx?.hasTakenSignal ? isTell : isSent)(cell, message);
+}
+
+/** Watches the tell whose handler the stop interrupts, unless the program has chosen that with `ctx.signal` or `'kill'`. */
+function watchHandler(cell: Cell, onLost: (() => void) | undefined): void {
+  if ((cell.flags & Flag.Suspended) === 0 || cell.ctx?.hasTakenSignal || cell.policy.shutdown === 'kill') return;
+  const message = running(cell);
+  if (message === undefined || !isTell(cell, message)) return;
+  const cold = cell.ensureCold();
+  cold.onHandlerLost = onLost;
+  (cold.idle ??= []).unshift(() => (cold.onHandlerLost = undefined));
+}
+
+function running(cell: Cell): Taken | undefined {
+  const { ctx, kernel } = cell;
+  if (!cell.isBusy || ctx === undefined) return undefined;
   const { kind } = ctx.suspended ?? kernel.dispatcher;
   const origin = ctx.askRequest ?? ctx.held;
   // The callbacks of `ctx.later` continue the handler of their message.
   const isCallback = (kind & KIND_MASK) === cell.type.signals + Signal.Later;
-  return isSent(cell, { kind: isCallback ? kind & ~KIND_MASK : kind, payload: undefined, origin });
+  return { kind: isCallback ? kind & ~KIND_MASK : kind, payload: undefined, origin };
 }
 
 /** Whether an earlier tell has unfinished work, or is stashed while there is work that may release it. */

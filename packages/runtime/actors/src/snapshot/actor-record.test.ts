@@ -51,7 +51,8 @@ test.each([
   'after %s, an actor in %s is suspended with the reason "%s", since resume covers only the current handler',
   async (before, at, why) => {
     await using system = testSystem();
-    const [actor, other] = [await system.spawn(Resuming, undefined, { name: 'one' }), await system.spawn(Resuming)];
+    const actor = await system.spawn(Resuming, undefined, { name: 'one', shutdown: 'kill' });
+    const other = await system.spawn(Resuming, undefined, { shutdown: 'kill' });
     const tell = actor.tell as unknown as Record<string, (payload: unknown) => void>;
     const payloadOf = (kind: string): unknown => (/sleep/.test(kind) ? LONG : other);
     tell[before]?.(before === 'sleep' ? 1 : payloadOf(before));

@@ -98,7 +98,7 @@ test('an aborted snapshot leaves no async hooks enabled', async () => {
   (await system.spawn(Sleeper)).tell.sleep(300);
   await system.snapshot();
   expect(scope.watch).toHaveBeenCalled();
-  (await system.spawn(Sleeper)).tell.holdWhatIsNoData();
+  (await system.spawn(Sleeper, undefined, { shutdown: 'kill' })).tell.holdWhatIsNoData();
   await system.settle();
   await expect(system.snapshot()).rejects.toMatchObject({ data: { reason: 'a value that can’t be copied' } });
   expect(watching.size).toBe(0);
@@ -270,12 +270,12 @@ test('snapshots after an aborted one are complete, even after more aborts than t
 
 test('a copy that fails at the instant leaves no marks on other suspended actors, which appear once in the next snapshot', async () => {
   await using system = testSystem();
-  const [sleeper, holder] = [await system.spawn(Sleeper), await system.spawn(Holder)];
+  const [sleeper, holder] = [await system.spawn(Sleeper), await system.spawn(Holder, undefined, { shutdown: 'kill' })];
   sleeper.tell.holdWhatIsNoData();
   holder.tell.takeTime();
   await system.settle();
   await expect(system.snapshot()).rejects.toMatchObject({ data: { reason: 'a value that can’t be copied' } });
-  void system.stop(sleeper);
+  system.stop(sleeper).catch(() => {});
   await system.advance(10_000);
   expect((await system.snapshot()).actors).toHaveLength(1);
 });
@@ -409,8 +409,8 @@ test('concurrent snapshots aborted by an early resumption are all retried, altho
   await using system = testSystem();
   // More actors than are unmarked in one slice.
   await (await system.spawn(Family)).ask.raise(5_000);
-  (await system.spawn(Interrupted)).tell.doze(100_000);
-  (await system.spawn(Interrupted)).tell.sleep(100_000);
+  (await system.spawn(Interrupted, undefined, { shutdown: 'kill' })).tell.doze(100_000);
+  (await system.spawn(Interrupted, undefined, { shutdown: 'kill' })).tell.sleep(100_000);
   await system.settle();
   let slices = 0;
   system.kernel.host.buggify = (label) => {

@@ -411,11 +411,11 @@ describe('stopping', () => {
     tree.top.tell.watch(tree.worker('a'));
     tree.worker('a').tell.hang();
     await tree.system.settle();
-    const stopping = tree.system.stop(tree.worker('a'));
+    const stopping = tree.system.stop(tree.worker('a')).catch(({ code }) => code);
     await tree.system.advance(299);
     expect(journal).toEqual([]);
     await tree.system.advance(1);
-    await stopping;
+    expect(await stopping).toBe('TROUPE_MESSAGES_DISCARDED');
     await tree.system.settle();
     expect(journal).toEqual(['down: killed']);
     expect(tree.events.map((event) => event.type)).toContain('revoked');
@@ -502,11 +502,12 @@ describe('stopping', () => {
     await tree.system.settle();
     const start = tree.system.now;
     let end = 0;
-    const stopping = tree.system.stop(tree.top).then(() => {
+    const stopping = tree.system.stop(tree.top).catch(({ data }) => {
       end = tree.system.now;
+      return data;
     });
     await tree.system.advance(10_000);
-    await stopping;
+    expect(await stopping).toEqual({ count: 2 });
     expect(end - start).toBe(300);
   });
 });

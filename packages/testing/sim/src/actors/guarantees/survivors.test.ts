@@ -47,7 +47,9 @@ const simulation: ActorSimulation<Observed> = defineActorSimulation({
       else if (act === 3) failingStarts.set(id, 1);
       else if (act === 2) {
         up.delete(id);
-        void system.stop(child);
+        system.stop(child).catch((error) => {
+          if (error.code !== 'TROUPE_MESSAGES_DISCARDED') throw error;
+        });
       } else child.tell.fail();
       await world.sleep(world.choose('pause', 12));
     }
