@@ -35,9 +35,9 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_TELL_INVALID:
     "A tell could not be tied to a running handler, and was not sent. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
   TROUPE_ENTITY_TELL_AMBIGUOUS:
-    'A step or a job repeated a tell that a failed attempt may have undone with a later call. The run is parked, or the job is a dead letter. Check the entity, and retry or requeue it. Make the same calls in every attempt, or use `ask` or `send`.',
+    'The attempts of a step or a job made different calls to an entity, after a tell to it. The run is parked, or the job is a dead letter. Check the entity, and retry or requeue the work, which also applies the calls that differ. Make the same calls in every attempt, or use `ask` or `send`.',
   TROUPE_ENTITY_REQUEST_ID_CONFLICT:
-    'The entity has already applied a call with this `requestId` and another payload. This call changed nothing. Give each call its own id, and repeat a call only with the same payload.',
+    'The entity has already applied a call with this `requestId` and another payload, or for an earlier run with the same id whose compensation may have undone it. This call changed nothing. Give each call its own id, such as the `uniqueKey` of a step, and repeat a call only with the same payload.',
   TROUPE_ENTITY_HAS_SET_ASIDE:
     '`ctx.erase()` would delete set-aside messages. Retry or discard them first, or pass `discardSetAside: true`.',
   TROUPE_ENTITY_MOVED:

@@ -14,7 +14,7 @@ export function earlierAnswer(activation: Activation, work: Work, call: Call): A
   if (requestId === undefined) return undefined;
   const { contents, type, key } = activation;
   const reply =
-    contents.replyTo(storedKind(activation, work, call), requestId, call.digest, origin?.step) ??
+    contents.replyTo(storedKind(activation, work, call), requestId, call.digest, origin) ??
     orderError(contents.requests, origin);
   if (reply === undefined) return undefined;
   if (reply instanceof Error) return [Outcome.Error, reply];

@@ -143,10 +143,6 @@ export class RequestArchive {
     return undefined;
   }
 
-  filter(matches: (row: Request) => boolean): Request[] {
-    return this.pages.flatMap((page) => [...rowsOf(page).values().filter(matches)]);
-  }
-
   /** Returns the oldest page if only its steps keep it from expiring. `release` lets `trim` drop it. */
   overdue(now: number): { readonly rows: readonly Request[]; release(): void } | undefined {
     const page = this.pages.at(-1);
