@@ -9,7 +9,7 @@ import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { simulateProcesses } from '../simulate.ts';
 
-type Task = Pick<EntityContext, 'entity' | 'key' | 'sleep' | 'tell'>;
+type Task = Pick<EntityContext, 'entity' | 'key' | 'sleep'>;
 /** What the background work of the current test does after one second, or when it is cancelled. */
 let finish: (task: Task) => unknown;
 let outcome: unknown;
@@ -61,13 +61,9 @@ describe('background work that began before an erase', () => {
     expect([await answersAfter(work, (chat) => chat.ask.erase(0)), outcome]).toEqual([[], 'TROUPE_REVOKED']);
   });
 
-  it('cannot do so with a tell, or with a call that was already waiting', async () => {
-    const tells: (typeof finish)[] = [
-      (task) => own(task).tell.write('secret'),
-      (task) => task.tell(Chat, task.key).write('secret'),
-    ];
-    for (const work of tells)
-      for (const delay of [0, 2_000]) expect(await answersAfter(work, (chat) => chat.ask.erase(delay))).toEqual([]);
+  it('cannot do so with a call that was already waiting', async () => {
+    const work = (task: Task) => own(task).ask.write('secret');
+    for (const delay of [0, 2_000]) expect(await answersAfter(work, (chat) => chat.ask.erase(delay))).toEqual([]);
   });
 
   it('cannot overwrite the data of a later caller', async () => {

@@ -51,7 +51,7 @@ describe('an event log', () => {
     const release = disk.hold();
     const saying = room.ask.say('a', { requestId: 'a' });
     await system.settle();
-    room.tell.say('b');
+    void room.ask.say('b');
     const second = watch(events.next());
     await system.settle();
     expect(first.outcome).toBe('pending');

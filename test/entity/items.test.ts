@@ -45,8 +45,8 @@ it('agrees with a map through rollbacks, erases, slow saves and passivation', as
       const next = new Map(model);
       for (const [key, value] of writes) value === undefined ? next.delete(key) : next.set(key, value);
       const action = draw(20);
-      if (action === 0) shelf.tell.erase();
-      else if (action < 4) shelf.tell.write({ writes, fails: true });
+      if (action === 0) watch(shelf.ask.erase());
+      else if (action < 4) watch(shelf.ask.write({ writes, fails: true }));
       else {
         const keys = [...next.keys()].sort().filter((key) => key >= (from ?? '') && key.startsWith(prefix ?? ''));
         const inside = keys.filter((key) => (after === undefined || key > after) && key < (before ?? 'z'));
@@ -71,7 +71,7 @@ it('shows a stream saved items only', async () => {
   await using stream = shelf.stream.saved();
   await stream.next();
   const release = disk.hold();
-  shelf.tell.write({ writes: [['a', 1]] });
+  void shelf.ask.write({ writes: [['a', 1]] });
   await system.settle();
   expect((await stream.next()).value).toEqual([]);
   release();

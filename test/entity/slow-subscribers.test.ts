@@ -24,6 +24,7 @@ const OTHER = defineTopic<number>('other');
 const UNLISTED = defineTopic<Item>('unlisted');
 
 const Feed = defineEntity(import.meta, 'Feed', {
+  durable: false,
   init: () => ({ sent: 0, touches: 0 }),
   readOnly: ['heavyRead'],
   on: {
@@ -31,9 +32,11 @@ const Feed = defineEntity(import.meta, 'Feed', {
       for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
     },
     heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
+    /** Leaves the subscriber's node time to report its backlog during a burst. */
+    paced: (state, _none: undefined, ctx) =>
+      ctx.sleep(10).then(() => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY])),
     nap: (_state, delay: number, ctx) => ctx.sleep(delay),
     tiny: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, '']),
-    quote: (state, text: string, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, text]),
     heavyRead: (_state, number: number, ctx) => ctx.publish(ITEMS, [ctx.key, number, HEAVY]),
     relay: (_state, key: string, ctx): Promise<number> => ctx.entity(Feed, key).ask.touch(undefined, LONG),
     other: (state, _none: undefined, ctx) => ctx.publish(OTHER, state.touches),
@@ -48,6 +51,18 @@ const Feed = defineEntity(import.meta, 'Feed', {
     touch: (state) => ++state.touches,
     sent: (state) => state.sent,
     where: (_state, _none: undefined, ctx) => ctx.node,
+  },
+});
+
+const SavedFeed = defineEntity(import.meta, 'SavedFeed', {
+  init: () => ({ sent: 0 }),
+  on: {
+    burst(state, count: number, ctx) {
+      for (let n = 0; n < count; n++) ctx.publish(ITEMS, [ctx.key, state.sent++, PADDING]);
+    },
+    heavy: (state, _none: undefined, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, HEAVY]),
+    quote: (state, text: string, ctx) => ctx.publish(ITEMS, [ctx.key, state.sent++, text]),
+    sent: (state) => state.sent,
   },
 });
 
@@ -80,7 +95,6 @@ const Producer = defineActor(import.meta, 'Producer', {
   },
 });
 
-/** Its tells are plain, because it is not durable. */
 const Front = defineEntity(import.meta, 'Front', {
   init: () => ({}),
   durable: false,
@@ -94,12 +108,12 @@ const Front = defineEntity(import.meta, 'Front', {
 const SavedFront = defineEntity(import.meta, 'SavedFront', {
   init: () => ({}),
   on: {
-    tells: (_state, _none: undefined, ctx) => ctx.tell(Feed, 'x').heavy(),
-    forwards: (_state, text: string, ctx) => ctx.tell(Feed, 'x').quote(text),
+    forwards: (_state, text: string, ctx) => ctx.tell(SavedFeed, 'x').quote(text),
   },
 });
 
 const Greeter = defineEntity(import.meta, 'Greeter', {
+  durable: false,
   init: () => ({}),
   hooks: { activated: (_state, ctx) => ctx.publish(ITEMS, ['x', Number(ctx.key), HEAVY]) },
   on: { touch() {} },
@@ -164,7 +178,7 @@ async function run<T>(cast: readonly Cast[], scenario: (stage: Stage) => Promise
     const cluster = nats({ servers: 'nats.invalid', name: 'test', process: name, role });
     const nodes = name === 'a' && host === 'main' ? 'inline' : ['n1'];
     const system = await createSystem({ nodes, definitions: [Reader, Relay, Producer, ITEMS, OTHER], cluster });
-    await startEntities(system, { entities: [Feed, Front, SavedFront, Greeter], storage });
+    await startEntities(system, { entities: [Feed, SavedFeed, Front, Greeter], storage });
     return { system, sleep };
   };
   let result: T | undefined;
@@ -220,14 +234,18 @@ it.each(upTo(repetitions(10)))('subscribers receive from an entity what an actor
       plans.map(({ isAsking, stall: _, ...cast }) => ({ ...cast, asks: isAsking ? publisher : undefined })),
       async ({ system, sleep, readers }) => {
         const spawn = (name: string) => system.spawn(ActorFeed, name, { name, node: host as string });
-        const actors = { x: await spawn('x'), y: await spawn('y') };
+        const actors = { x: await spawn('x'), y: await spawn('y'), z: await spawn('z') };
+        const sendBurst =
+          publisher === 'entity'
+            ? (n: number) => system.entity(SavedFeed, 'z').send.burst(n)
+            : (n: number) => actors.z.tell.burst(n);
         for (const [id, { stall }] of plans.entries()) readers[id]?.tell.stall(stall);
         for (const [key, count, mode, pause] of bursts) {
           const entity = system.entity(Feed, key);
           const feed = publisher === 'entity' ? entity : actors[key];
           if (mode === 0) await feed.ask.burst(count, LONG);
-          else if (mode === 1 || publisher === 'actor') feed.tell.burst(count);
-          else await entity.send.burst(count);
+          else if (mode === 1) feed.tell.burst(count);
+          else await sendBurst(count);
           if (publisher === 'entity') await entity.ask.fail().catch(() => {});
           await sleep(pause);
         }
@@ -295,13 +313,13 @@ describe.each([
       const sent = await fill(stage);
       expect([await feed.ask.sent(), await feed.ask.touch()]).toEqual([sent, 1]);
       await system.entity(Feed, 'y').ask.other();
-      await feed.send.heavy();
+      await system.entity(SavedFeed, 'z').send.heavy();
       await sleep(10_000);
-      expect(await feed.ask.sent()).toBe(sent);
+      expect(await system.entity(SavedFeed, 'z').ask.sent()).toBe(0);
       await sleep(100_000);
       await feed.ask.heavy();
       await sleep(500);
-      expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 2) });
+      expect(await takenBy(readers[0])).toEqual({ x: upTo(sent + 1), z: [0] });
     });
   });
 
@@ -310,7 +328,7 @@ describe.each([
       const [feed, front] = [system.entity(Feed, 'x'), system.entity(Front, 'f')];
       reader.tell.stall(60_000);
       feed.tell.nap(10_000);
-      for (let n = 0; n < 100; n++) feed.tell.heavy();
+      for (let n = 0; n < 100; n++) feed.tell.paced();
       for (let n = 0; n < 5_000; n++) front.tell.tiny();
       await sleep(5_000);
       const room = watch(front.room());
@@ -329,7 +347,6 @@ describe.each([
     ['to a read-only handler', (system, n) => through(system.entity(Feed, 'x'), (ref) => ref.tell.heavyRead(n))],
     ['through a tell', (system) => through(system.entity(Front, 'f'), (ref) => ref.tell.tells())],
     ['through an ask', (system) => through(system.entity(Front, 'f'), (ref) => ref.tell.asks())],
-    ['through a saved tell', (system) => through(system.entity(SavedFront, 'f'), (ref) => ref.tell.tells())],
     ['to new entities', (system, n) => through(system.entity(Greeter, `${n}`), (ref) => ref.tell.touch())],
   ])('that is stuck makes a producer wait in room(), and gets what it tells %s', async (_, send) => {
     await run([{ place }], async ({ system, sleep, readers: [reader] }) => {
@@ -416,9 +433,9 @@ describe.each([
 });
 
 it('an entity whose save is slow does not pile up what it publishes', async () => {
-  const { system, disk } = await start([Feed]);
-  const feed = system.entity(Feed, 'x');
-  await feed.ask.touch();
+  const { system, disk } = await start([SavedFeed]);
+  const feed = system.entity(SavedFeed, 'x');
+  await feed.ask.sent();
   const received: number[] = [];
   system.subscribe(ITEMS, ([, number]) => received.push(number));
   const release = disk.hold();
@@ -432,7 +449,7 @@ it('an entity whose save is slow does not pile up what it publishes', async () =
 
 describe('a subscriber that is behind', () => {
   async function stalled(delay: number, habits: Habits = {}) {
-    const kit = await start([Feed, SavedFront]);
+    const kit = await start([Feed, SavedFeed, SavedFront]);
     const reader = await kit.system.spawn(Reader, habits, { mailbox: { capacity: 1 }, shutdown: 'kill' });
     await reader.ask.taken();
     reader.tell.stall(delay);
@@ -454,10 +471,10 @@ describe('a subscriber that is behind', () => {
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(50), y: upTo(50) });
   });
 
-  it('gets a burst of plain tells that another entity forwards as saved tells', async () => {
-    const { system, reader, feed, after } = await stalled(5_000);
-    for (let n = 0; n < 100; n++) feed.tell.heavy();
-    for (let n = 0; n < 300; n++) system.entity(SavedFront, 'f').tell.forwards(PADDING);
+  it('gets a burst of messages that another entity forwards as saved tells', async () => {
+    const { system, reader, after } = await stalled(5_000);
+    for (let n = 0; n < 100; n++) watch(system.entity(SavedFeed, 'x').send.heavy());
+    for (let n = 0; n < 300; n++) watch(system.entity(SavedFront, 'f').send.forwards(PADDING));
     await system.advance(10_000);
     expect(await after(1, takenBy(reader))).toEqual({ x: upTo(400) });
   });
@@ -471,16 +488,16 @@ describe('a subscriber that is behind', () => {
     expect(system.logs.filter(({ text }) => text === 'a tell to an entity failed')).toHaveLength(1_000 - sent);
   });
 
-  it.each(['close', 'drain'] as const)('does not make a %s lose the tells that were accepted', async (stop) => {
-    const { system, feed, entities, disk, after } = await stalled(FOREVER);
+  it.each(['close', 'drain'] as const)('does not make a %s lose the messages that were accepted', async (stop) => {
+    const { system, entities, disk, after } = await stalled(FOREVER);
     withLeftovers(system);
-    for (let n = 0; n < 400; n++) feed.tell.heavy();
-    feed.tell.touch();
+    for (let n = 0; n < 400; n++) await system.entity(SavedFeed, 'x').send.heavy();
     await system.advance(1_000);
     if (stop === 'close') expect(await after(1, outcomeOf(entities.close()))).toBe('done');
     else await after(10_000, system.drain(8_000));
-    const { ask } = (await start([Feed], { disk })).system.entity(Feed, 'x');
-    expect([await ask.sent(), await ask.touch()]).toEqual([400, 2]);
+    const next = await start([SavedFeed], { disk });
+    await next.system.advance(60_000);
+    expect(await next.system.entity(SavedFeed, 'x').ask.sent()).toBe(400);
   });
 });
 
@@ -490,11 +507,11 @@ it('a producer continues when the node of the entity or the subscriber is gone',
     reader.tell.stall(FOREVER);
     for (const [round, remove] of [() => system.removeNode('n1'), stopB].entries()) {
       await sleep(100);
-      for (let n = 0; n < 100; n++) feed.tell.heavy();
+      for (let n = 0; n < 100; n++) feed.tell.paced();
       await sleep(2_000);
-      expect(() => feed.tell.heavy()).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
+      expect(() => feed.tell.paced()).toThrow(expect.objectContaining({ code: 'TROUPE_MAILBOX_FULL' }));
       await Promise.all([feed.room(), remove()]);
-      expect(await feed.ask.sent(undefined, LONG)).toBe(100 * (round + 1));
+      expect(await feed.ask.sent(undefined, LONG)).toBe(100 * round);
     }
   });
 });

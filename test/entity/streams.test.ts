@@ -42,7 +42,7 @@ const item = (value: string) => ({ done: false, value });
 
 it('streams the saved state, and then ends with the result of its handler', async () => {
   const { ref } = await room();
-  ref.tell.say('b');
+  watch(ref.ask.say('b'));
   const read = async (ending?: 'throw' | 'function') => {
     const lines = [];
     for await (const line of ref.stream.history(ending)) lines.push(line);
@@ -59,7 +59,7 @@ it('yields a change only once it is saved, and lets a slow reader skip to the la
   await using stream = ref.stream.follow();
   expect(await stream.next()).toEqual(item('a'));
   const release = disk.hold();
-  ref.tell.say('b');
+  watch(ref.ask.say('b'));
   const next = watch(stream.next());
   await system.settle();
   expect(next.outcome).toBe('pending');
@@ -74,7 +74,7 @@ it('starts before a call that follows its first read, also behind an earlier cal
   const { ref } = await room();
   const [earlier, stream] = [ref.stream.history(), ref.stream.shouts()];
   const shouted = Promise.withResolvers<void>();
-  Object.assign(earlier, { onRead: () => ref.tell.say('b') });
+  Object.assign(earlier, { onRead: () => watch(ref.ask.say('b')) });
   Object.assign(stream, { onRead: () => shouted.resolve(ref.ask.shout('first')) });
   const reads = Promise.all([earlier.next(), stream.next()]);
   await shouted.promise;
@@ -107,7 +107,7 @@ it('ends with TROUPE_ENTITY_MOVED when the entity loses its shard, and can be op
   const stream = ref.stream.follow();
   await stream.next();
   disk.nextSave = () => Promise.reject(new Error('disk full'));
-  ref.tell.say('lost');
+  watch(ref.ask.say('lost'));
   expect(await after(100, stream.next())).toMatchObject({ code: 'TROUPE_ENTITY_MOVED' });
   await using again = ref.stream.follow();
   expect(await again.next()).toEqual(item('a'));

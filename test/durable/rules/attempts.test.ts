@@ -8,17 +8,18 @@ import { repetitions } from '../../repetitions.ts';
 import { HOUR, type Incident, MINUTE, openApplication } from './incidents.fixture.ts';
 
 const AMBIGUOUS = 'TROUPE_ENTITY_TELL_AMBIGUOUS';
-type Call = readonly [kind: 'add' | 'set', payload: unknown];
+type Payload = string | number | boolean | object;
+type Call = readonly [kind: 'add' | 'set', payload: Payload];
 
 const Journal = defineEntity(import.meta, 'Journal', {
   init: () => [] as Call[],
   on: {
-    add: (calls, payload: unknown) => void calls.push(['add', payload]),
-    set: (calls, payload: unknown) => void calls.push(['set', payload]),
+    add: (calls, payload: Payload) => void calls.push(['add', payload]),
+    set: (calls, payload: Payload) => void calls.push(['set', payload]),
     calls: (calls) => calls,
   },
 });
-const Jobs = defineQueue<null>(import.meta, 'Jobs', { retry: { timeout: 10 * MINUTE } });
+const Jobs = defineQueue<null>(import.meta, 'Jobs', { timeout: 10 * MINUTE });
 
 describe.each(['step', 'job'])('a %s', (kind) => {
   /** Runs work whose attempts send these tells. All but the last throw, or wait for an incident. */
@@ -53,7 +54,7 @@ describe.each(['step', 'job'])('a %s', (kind) => {
   }
 
   const calls = fc.array(
-    fc.tuple(fc.constantFrom('add', 'add', 'set'), fc.constantFrom<unknown>('on', 'on', 'off', true, 5, { at: 1 })),
+    fc.tuple(fc.constantFrom('add', 'add', 'set'), fc.constantFrom<Payload>('on', 'on', 'off', true, 5, { at: 1 })),
     { maxLength: 3 },
   );
   const startsWith = (all: readonly Call[], first: readonly Call[]): boolean =>

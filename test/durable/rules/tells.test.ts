@@ -5,7 +5,7 @@ import { defineQueue } from 'troupe/queue';
 import { beginWorkflow, defineWorkflow } from 'troupe/workflow';
 import { expect, it } from 'vitest';
 import { repetitions } from '../../repetitions.ts';
-import { HOUR, incident, MINUTE, openApplication } from './incidents.fixture.ts';
+import { incident, MINUTE, openApplication } from './incidents.fixture.ts';
 
 interface Entry {
   readonly name: string;
@@ -73,14 +73,11 @@ it('books every entry once, whatever happens', async () => {
     const [{ system }, expected] = [kit, [] as string[]];
     const [ledger, desk] = [system.entity(Ledger, ''), system.entity(Desk, '')];
     for (const [index, { sender, bugs, failures, pause, incident }] of works.entries()) {
-      const entries = bugs.map((hitsBug, at) => ({ name: `${index}.${at}`, hitsBug: hitsBug && sender !== 'caller' }));
+      const entries = bugs.map((hitsBug, at) => ({ name: `${index}.${at}`, hitsBug: hitsBug }));
       const attempts = [...failures.map((count) => entries.slice(0, count)), entries];
       expected.push(...entries.map(({ name }) => name));
-      if (sender === 'caller') {
-        // Such a tell survives a clean stop, but no crash.
-        for (const entry of entries) ledger.tell.book(entry);
-        await kit.suffer('stop');
-      } else if (sender === 'job') await kit.app.queues.enqueue(Jobs, attempts);
+      if (sender === 'caller') for (const entry of entries) await ledger.send.book(entry);
+      else if (sender === 'job') await kit.app.queues.enqueue(Jobs, attempts);
       else if (sender === 'handler') await desk.ask.book(entries);
       else if (sender === 'begin') await desk.ask.begin(attempts);
       else await kit.app.workflows.begin(Booking, [attempts, sender !== 'step']);

@@ -293,7 +293,7 @@ export class Activations implements Workload {
     starter.background(name, async (ctx) => {
       run.expect('whether the work should start', this.#tasks.has(task), true);
       task.ctx = ctx;
-      state.count += 100;
+      run.expect('whether the work can change the state', Reflect.set(state, 'count', 100), false);
       let hasWoken = false;
       ctx
         .sleep(30_000)

@@ -32,8 +32,10 @@ export const ENTITY_ERRORS = {
     'The stored record is from a newer version, is malformed, or its `migrate` threw. It was not changed. Deploy the newer version, or fix `migrate`.',
   TROUPE_ENTITY_READ_ONLY:
     'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler changed it after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
+  TROUPE_ENTITY_DEFINITION_MISSING:
+    'A start adds an entity definition and omits one that has stored entities, as a rename would. Nothing was changed. Keep the former name in `defineEntity`, or list both definitions in this start.',
   TROUPE_ENTITY_TELL_INVALID:
-    "A tell could not be tied to a running handler, and was not sent. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
+    "A tell could not be tied to a running handler, step or job, and was not sent. Elsewhere, call a durable entity with `send` or `ask`. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
   TROUPE_ENTITY_TELL_AMBIGUOUS:
     'The attempts of a step or a job made different calls to an entity, after a tell to it. The run is parked, or the job is a dead letter. Check the entity, and retry or requeue the work, which also applies the calls that differ. Make the same calls in every attempt, or use `ask` or `send`.',
   TROUPE_ENTITY_REQUEST_ID_CONFLICT:

@@ -81,6 +81,7 @@ export async function hold(
   durable: Durable,
   reference: ReferenceQueue,
   verify: () => Promise<void>,
+  onCancelled: (message: Message) => void,
 ): Promise<void> {
   const { queues } = durable.app;
   const held = new Map<Message, DeliveredMessage<Job>>();
@@ -94,6 +95,7 @@ export async function hold(
   await verify();
   for (const [message, { id }] of [...held].slice(0, run.choose('cancelled', 3))) {
     reference.cancel(message);
+    onCancelled(message);
     run.expect('the state of a cancelled message', await queues.cancel(reference.source, id), 'active');
   }
   await durable.settle();

@@ -243,7 +243,14 @@ export class QueuePart implements Part {
   }
 
   #hold(durable: Durable, reference: ReferenceQueue): Promise<void> {
-    return hold(this.#run, durable, reference, async () => void (await this.#list(durable, reference)));
+    const list = async () => void (await this.#list(durable, reference));
+    return hold(this.#run, durable, reference, list, (message) => this.#freeId(message));
+  }
+
+  /** The cancellation of a job frees its deduplication id. */
+  #freeId({ job }: Message): void {
+    for (const [id, earlier] of this.#remembered)
+      if (earlier.job === job && !earlier.isTopic) this.#remembered.delete(id);
   }
 
   async #change(durable: Durable, reference: ReferenceQueue): Promise<void> {
@@ -261,13 +268,14 @@ export class QueuePart implements Part {
     else run.expect(method, await queues[method](source, stored.id), isDead);
     if (method !== 'cancel' && !isDead) return;
     reference.cancel(message);
+    if (method === 'cancel') this.#freeId(message);
     if (method !== 'requeue') run.expect('a deleted message', await queues.get(source, selector), undefined);
     else reference.add({ ...message, dueAt: 0, error: undefined }).isInOrder &&= message.priority === 0;
   }
 
   async #purge({ app }: Durable, reference: ReferenceQueue, state: 'waiting' | 'dead'): Promise<void> {
     const purged = state === 'dead' ? reference.inState(state) : reference.inState('ready', 'delayed', 'blocked');
-    for (const message of purged) reference.messages.delete(message);
+    for (const message of purged) if (reference.messages.delete(message)) this.#freeId(message);
     this.#run.expect(
       'the number of purged messages',
       await app.queues.purge(reference.source, { state }),

@@ -77,7 +77,7 @@ function send(pending: PendingTell, kind: string, payload: unknown): void {
   if (gate.handler !== undefined && !gate.isHolding)
     throw invalid(gate, kind, 'its handler has already returned. Await the work, or start it with ctx.background.');
   if (!(target instanceof EntityAddress)) return tellActor(gate, target, kind, payload);
-  target.kernel.use(TopicPressure).onNestedCall(gate, target.definition.name, target.key, kind);
+  target.kernel.use(TopicPressure).onNestedCall(gate, target.definition.name, kind);
   if (gate.step?.tell(target, kind, payload)) return;
   if (!usesOutbox(gate, target)) return tellUnsaved(gate, target, kind, payload);
   const problem = post(gate, target, kind, payload, ATTACHED_MAX.payloadBytes);

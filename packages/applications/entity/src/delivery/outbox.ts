@@ -7,14 +7,13 @@
  * mechanism resumes an outbox after a restart.
  *
  * A handler that no caller would retry may overflow the record, whose messages then move to an attachment. Waiting for
- * the receivers instead would deadlock if one of them asks this entity. `room()` holds back the senders of that handler.
+ * the receivers instead would deadlock if one of them asks this entity.
  *
  * New work for a queue or a run in the same PostgreSQL store is not sent. The save adds it to the staging table. Work
  * that does not fit in one save enters the outbox, from which the next saves move it. Handlers and replies wait for that.
  */
 
 import { actorError } from '@troupe/actors';
-import { Bottleneck } from '@troupe/actors/internal';
 import { share } from '@troupe/codec';
 import { assert } from '@troupe/protocol';
 import { pauseAfter, threshold } from '@troupe/protocol/internal';
@@ -57,8 +56,6 @@ export class Outbox {
   /** The saver takes these with the next change. */
   staged: StagedTells | undefined = undefined;
   replies: HeldReplies | undefined = undefined;
-  /** Set from an overflow of the record until the messages in attachments have been accepted. */
-  overflow: Bottleneck | undefined = undefined;
   /** Whether the messages of the record are being written to an attachment. No call starts meanwhile. */
   isMoving = false;
   private readonly activation: Sender;
@@ -133,12 +130,6 @@ export class Outbox {
     return fits && count < OVERFLOW_MAX.messages && rangeCount < OVERFLOW_MAX.ranges;
   }
 
-  /** Returns what senders should wait for, if there is an overflow. It may stem from an earlier activation. */
-  noteOverflow(): Bottleneck | undefined {
-    if (this.bytes + (this.attachedTells?.bytes ?? 0) > OVERFLOW_BYTES.value) this.overflow ??= new Bottleneck();
-    return this.overflow;
-  }
-
   /** Moves the messages of the record to an attachment, if they exceed its limit. */
   moveOverflow(): void {
     if (this.isMoving || this.bytes <= OVERFLOW_BYTES.value) return;
@@ -147,18 +138,11 @@ export class Outbox {
     const onMoved = (): void => {
       this.isMoving = false;
       if (activation.isClosed) return;
-      if (this.attached.count === 0) this.endOverflow();
       activation.save();
       activation.kernel.current.as(undefined, () => activation.run());
     };
     // A write fails only if the entity has lost its shard.
     this.attached.move([...this.inRecord], (message) => this.removeFromRecord(message)).then(onMoved, () => {});
-  }
-
-  endOverflow(): void {
-    const { overflow } = this;
-    this.overflow = undefined;
-    overflow?.clear();
   }
 
   /** @throws TROUPE_MAILBOX_FULL */
@@ -314,7 +298,6 @@ export class Outbox {
       if (message.position !== undefined) this.attached.delete(message.position[0], message);
       else this.removeFromRecord(message);
     }
-    if (!this.isMoving && this.attachedTells?.count === 0) this.endOverflow();
     const bytes = this.bytes + (this.attachedTells?.bytes ?? 0);
     assert(this.isEmpty === (bytes === 0), 'the size of an outbox to match its messages');
     return removed;

@@ -1,5 +1,5 @@
 /**
- * Backpressure from topics to the senders of plain tells.
+ * Backpressure from topics to the senders of plain tells, which only entities with `durable: false` take.
  *
  * An entity never waits for a subscriber, which may be waiting for that entity. A plain tell has no caller that could retry
  * it either, so its handler may publish into a full buffer. The handler is then *congested* until the buffer has drained.
@@ -9,7 +9,7 @@
  * Other nodes learn of it as a pause of a topic that is named after the handler. The deadlock probes of a paused actor
  * therefore reach the subscriber.
  *
- * A backlog of an entity's own tells, plain or in its outbox, spreads in the same way, but it only delays `room()`.
+ * A backlog of an entity's own plain tells spreads in the same way, but it only delays `room()`.
  */
 
 import { actorError, type Topic } from '@troupe/actors';
@@ -25,14 +25,12 @@ const SHARE = { congested: 0.75, retried: 1, accepted: 8 } as const;
 const DEPTH_MAX = 8;
 /** How often an actor that waits for a backlog checks its mailbox, in milliseconds. */
 const ASK_POLL = 200;
-const PAUSE_NAME = /^troupe\/(entity|backlog) (\d) ([^/]+)\/([^\n]*)(?:\n(.*))?$/s;
+const PAUSE_NAME = /^troupe\/(entity|backlog) (\d) ([^/]+)\/([^\n]*)$/;
 
 interface Congestion {
   readonly type: string;
   /** The handler. It is empty for a hook, which a tell to any handler may cause. */
   readonly kind: string;
-  /** Set if only the entity with this key is congested. */
-  readonly key?: string | undefined;
   /** The number of calls between the handler and the one that publishes. */
   readonly depth: number;
   readonly bottleneck: Bottleneck;
@@ -62,10 +60,9 @@ export class TopicPressure {
     this.kernel = kernel;
     this.flow = kernel.use(TopicFlow);
     this.flow.watchPauses((name, bottleneck) => {
-      const [, cause, depth, type, kind = '', key] = PAUSE_NAME.exec(name) ?? [];
+      const [, cause, depth, type, kind = ''] = PAUSE_NAME.exec(name) ?? [];
       const isBacklog = cause === 'backlog';
-      if (type !== undefined)
-        this.add({ type, kind, key, depth: Number(depth), bottleneck, isBacklog, isLocal: false });
+      if (type !== undefined) this.add({ type, kind, depth: Number(depth), bottleneck, isBacklog, isLocal: false });
     });
   }
 
@@ -86,11 +83,11 @@ export class TopicPressure {
   }
 
   /** Called when a handler asks or tells an entity. */
-  onNestedCall(gate: OutputGate, type: string, key: string, kind: string): void {
+  onNestedCall(gate: OutputGate, type: string, kind: string): void {
     if (this.congestions.size === 0) return;
     for (const each of this.congestions) {
       const { bottleneck, isBacklog, depth } = each;
-      if (concerns(each, type, kind) && (each.key ?? key) === key && depth < DEPTH_MAX)
+      if (concerns(each, type, kind) && depth < DEPTH_MAX)
         this.congest(gate, { bottleneck, isBacklog, depth: depth + 1, receiver: isBacklog ? type : undefined });
     }
   }
@@ -98,12 +95,6 @@ export class TopicPressure {
   /** Delays `room()` on the entities of a type, until the bottleneck has cleared. */
   onBacklog(type: string, receiver: string, bottleneck: Bottleneck): void {
     this.add({ type, kind: '', depth: 0, bottleneck, isBacklog: true, receiver, isLocal: true });
-  }
-
-  /** Delays `room()` on the entity whose outbox this handler has overflowed, until the bottleneck has cleared. */
-  onOverflow({ activation: { type, key }, kind }: OutputGate, bottleneck: Bottleneck): void {
-    if (this.find((each) => each.bottleneck === bottleneck && each.key === key && each.kind === kind) === undefined)
-      this.add({ type: type.name, key, kind, depth: 0, bottleneck, isBacklog: true, isLocal: true });
   }
 
   /** Called when this node answers a call from another node. */
@@ -124,10 +115,10 @@ export class TopicPressure {
   }
 
   /** Resolves after `pending` has, when no handler of the entity's type is congested. */
-  room({ definition: { name }, key }: EntityAddress, pending: () => Promise<void>): Promise<void> {
+  room({ definition: { name } }: EntityAddress, pending: () => Promise<void>): Promise<void> {
     const { admission, current } = this.kernel;
     const ctx = current.context();
-    const isOfTarget = (each: Congestion): boolean => each.type === name && (each.key ?? key) === key;
+    const isOfTarget = (each: Congestion): boolean => each.type === name;
     if (ctx === undefined)
       return current.yieldingFirst(async () => {
         await pending();
@@ -168,7 +159,7 @@ export class TopicPressure {
   private congest({ activation, kind, isHolding }: OutputGate, cause: Omit<Cause, 'type' | 'kind' | 'isLocal'>): void {
     const type = activation.type.name;
     const isKnown = (each: Congestion): boolean =>
-      each.isLocal && each.key === undefined && each.isBacklog === cause.isBacklog && concerns(each, type, kind);
+      each.isLocal && each.isBacklog === cause.isBacklog && concerns(each, type, kind);
     if (isHolding && this.find(isKnown) === undefined) this.add({ ...cause, type, kind, isLocal: true });
   }
 
@@ -187,10 +178,9 @@ export class TopicPressure {
         this.add({ ...sender, bottleneck, depth: depth + 1 }, sender.nodes);
   }
 
-  private pause(node: number, { isBacklog, depth, type, kind, key, bottleneck, nodes }: Congestion): void {
-    const name = key === undefined ? `${type}/${kind}` : `${type}/${kind}\n${key}`;
+  private pause(node: number, { isBacklog, depth, type, kind, bottleneck, nodes }: Congestion): void {
     nodes.add(node);
-    this.flow.pause(node, `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${name}`, bottleneck);
+    this.flow.pause(node, `troupe/${isBacklog ? 'backlog' : 'entity'} ${depth} ${type}/${kind}`, bottleneck);
   }
 }
 

@@ -50,7 +50,7 @@ export interface LaneSettings {
 
 export interface State {
   lastId: number;
-  /** Replaces `lastId` once a queue on PostgreSQL has an id from a clock. See `message-ids.ts`. */
+  /** Replaces `lastId` in the state of an earlier release. See `message-ids.ts`. */
   lastClockId?: number;
   lastConsumer: number;
   /** All deadlines are in *queue time*: the wall clock plus `offset`, which grows when the clock is set back. */
@@ -134,6 +134,8 @@ export interface Entry {
   readonly deferrals?: number;
   /** The encoded calls of its failed attempts to entities, if they have sent tells. */
   readonly tellLog?: Uint8Array;
+  /** The deduplication id that a cancellation frees. It is absent in a topic, and for the id of a step. */
+  readonly deduplicationId?: string;
   readonly isCancelled?: true;
 }
 
@@ -209,17 +211,6 @@ export const activeIn = ({ leases }: LaneState): number =>
   leases.values().reduce((sum, { positions }) => sum + positions.length, 0);
 
 export const depthOf = ({ depth, tombstones }: LaneState): number => depth - tombstones.ready - tombstones.blocked;
-
-/** Release 0.2 keeps the counters that it does not know, but does not lower them. This makes them reach 0 again. */
-export function boundCounts(lane: LaneState): void {
-  const { head, tail, depth, delayed, ranked, tombstones } = lane;
-  const rankedMax = lane.dueAt.delayed < RANK_END ? delayed : 0;
-  ranked.early = Math.min(ranked.early, rankedMax);
-  ranked.late = Math.min(ranked.late, rankedMax);
-  tombstones.ready = Math.max(0, Math.min(tombstones.ready, tail - head));
-  tombstones.blocked &&= Math.max(0, Math.min(tombstones.blocked, depth - (tail - head) - delayed - activeIn(lane)));
-  if (lane.leases.size === 0) lane.aborting.clear();
-}
 
 /** Returns the queue time. It never goes back, so a clock that is set back does not prolong delays and leases. */
 export function queueTime(state: State, wall: number): number {

@@ -3,8 +3,8 @@
  *
  * - Consecutive ids stay below `CLOCK_ID_MIN`.
  * - Above it, ids are times in microseconds. The database issues the odd ones, and the queue's owner the even ones.
- * - After a rollback, release 0.3 continues from `lastId`, and does not see the intake. A queue with ids from a clock
- *   therefore keeps `lastId` above all of them, and counts in `lastClockId` instead.
+ *
+ * Releases up to 0.8 moved `lastId` to `ROLLBACK_ID_MIN` and counted in `lastClockId`. Release 0.3 continued from there.
  */
 
 import type { EntityContext } from '@troupe/entity';
@@ -27,13 +27,9 @@ export function nextId(state: State, min: number, hasIntake: boolean): number {
 }
 
 /** Records that a message has this id. */
-export function useId(state: State, id: number, hasIntake: boolean): void {
-  const newest = Math.max(newestId(state), id);
-  if (state.lastClockId === undefined && !(hasIntake && id > CLOCK_ID_MIN)) state.lastId = newest;
-  else {
-    state.lastClockId = newest;
-    state.lastId = Math.max(state.lastId, ROLLBACK_ID_MIN);
-  }
+export function useId(state: State, id: number): void {
+  state.lastId = Math.max(newestId(state), id);
+  if (state.lastClockId !== undefined) delete state.lastClockId;
 }
 
 /** Returns the id under which a message is stored. It differs if the message proved to be a duplicate after it got its id. */

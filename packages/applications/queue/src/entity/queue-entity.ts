@@ -6,7 +6,6 @@ import { expectItems, hasIntake, type IntakeProgress, REQUIRED } from '@troupe/e
 import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
-  boundCounts,
   type DeadEntry,
   depthOf,
   type Entry,
@@ -135,7 +134,6 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
       activated(state, ctx) {
         // The lanes of release 0.2 lack some fields.
         for (const [name, lane] of state.lanes) state.lanes.set(name, { ...newLane(), ...lane });
-        state.lanes.forEach(boundCounts);
         checkLocators(state);
         for (const name of state.lanes.keys())
           if (settings.lanes.has(name)) extendLeases(laneOf(state, name, ctx));
@@ -214,7 +212,6 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
 function moving<P, R>(change: Change<P, R>): Change<P, R> {
   return async (state, payload, ctx) => {
     const result = await change(state, payload, ctx);
-    state.lanes.forEach(boundCounts);
     stampLocators(state);
     return result;
   };
@@ -225,7 +222,9 @@ async function lookUp(lane: Lane, { target, cancels }: Lookup): ReturnType<Queue
   const found = await find(lane, typeof target === 'number' ? await resolveAlias(target, lane.ctx) : target);
   if (found === undefined) return undefined;
   if (!cancels) return { ...found, entry: (await withPayloads([found.entry], lane.ctx))[0] as Entry };
-  await cancel(lane, found);
+  // The entries of earlier releases lack their deduplication id.
+  const isOwnId = typeof target === 'string' && lane.name === '';
+  await cancel(lane, isOwnId ? { ...found, entry: { ...found.entry, deduplicationId: target } } : found);
   await sweep(lane);
   return { state: found.state };
 }

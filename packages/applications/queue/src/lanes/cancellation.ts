@@ -4,7 +4,7 @@
  */
 
 import { threshold } from '@troupe/protocol/internal';
-import { type MessageState, RANK_ZERO } from '../data/format.ts';
+import { type Entry, KEYS, type MessageState, RANK_ZERO, type RememberedId } from '../data/format.ts';
 import { isUpTo } from '../data/message-ids.ts';
 import type { Lane } from './lane.ts';
 import { type Cursor, type Found, list } from './lookup.ts';
@@ -31,6 +31,7 @@ export interface PurgeProgress {
 export async function cancel(lane: Lane, { key, state, entry }: Found): Promise<void> {
   const counts = lane.state;
   const log = `${lane.name}/r/`;
+  await freeId(lane, entry);
   if (state === 'dead') return void (await lane.resolve(entry.id, false));
   // Its ordering key stays taken until its consumer has aborted the handler.
   if (state === 'active') return void counts.aborting.add(Number(key.slice(log.length)));
@@ -43,6 +44,14 @@ export async function cancel(lane: Lane, { key, state, entry }: Found): Promise<
   counts.delayed--;
   if (state === 'ready') counts.ranked[entry.dueAt < RANK_ZERO ? 'early' : 'late']--;
   await lane.finish(entry);
+}
+
+/** Forgets the deduplication id of a message, unless a later message has taken it. */
+async function freeId({ ctx: { items } }: Lane, { id, deduplicationId }: Entry): Promise<void> {
+  if (deduplicationId === undefined) return;
+  const known = await items.get<RememberedId>(KEYS.id(deduplicationId));
+  if (known?.[0] !== id || known[3] !== undefined) return;
+  for (const key of [KEYS.id(deduplicationId), KEYS.expiry(known[2], deduplicationId)]) items.delete(key);
 }
 
 /** Deletes tombstones from the front, so that their space is freed without a consumer. Returns whether none is left there. */

@@ -297,8 +297,9 @@ export class Lane {
     const key = KEYS.ready(this.name, position);
     const entry = await this.items.get<Entry>(key);
     this.items.delete(key);
+    const isCancelled = this.state.aborting.delete(position);
     if (entry === undefined) return void this.skipMissing(position);
-    return this.state.aborting.delete(position) ? void (await this.finish(entry)) : entry;
+    return isCancelled ? void (await this.finish(entry)) : entry;
   }
 
   /** A database can lose commits, as in a failover to an asynchronous replica. That must not stop the other messages. */

@@ -44,7 +44,8 @@ export function planOf(
 ): AttemptPlan | undefined {
   const action = execution.operations.all[kind === 'step' ? index : counterpart(index)]?.action ?? {};
   const { policy, heartbeatTimeout, compensate: undo, compensationPolicy } = action;
-  if (kind === 'step' && action.run && policy) return { call: action.run, policy, heartbeatTimeout, isPermanent: !undo };
+  if (kind === 'step' && action.run && policy)
+    return { call: action.run, policy, heartbeatTimeout, isPermanent: !undo };
   if (undo && compensationPolicy) {
     const { bytes } = undoable(run, turns).find((each) => each.index === counterpart(index)) as Entry;
     const call = (context: StepAttempt): unknown => {

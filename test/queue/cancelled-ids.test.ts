@@ -1,0 +1,39 @@
+/** A cancelled job gives up its deduplication id. */
+import * as fc from 'fast-check';
+import { defineQueue } from 'troupe/queue';
+import { expect, it } from 'vitest';
+import { briefIncident, HOUR, openApplication } from '../durable/rules/incidents.fixture.ts';
+import { repetitions } from '../repetitions.ts';
+
+const Reminders = defineQueue<string>(import.meta, 'Reminders');
+
+const action = fc.record({
+  verb: fc.constantFrom('enqueue', 'enqueue', 'enqueue', 'cancel by id', 'cancel by deduplication id', 'purge'),
+  user: fc.constantFrom('ann', 'ann', 'bob'),
+  options: fc.constantFrom({}, { delay: HOUR }, { priority: 1 }, { orderingKey: 'all' }),
+  incident: briefIncident,
+});
+
+it('runs the job that replaces a cancelled one once, whatever happens', async () => {
+  const property = fc.property(fc.array(action, { minLength: 4, maxLength: 10 }), async (actions) => {
+    await using kit = await openApplication({ queues: [Reminders] });
+    const waiting = new Map<string, { id: number; options: object }>();
+    for (const { verb, user, options: drawn, incident } of actions) {
+      const [{ queues }, earlier] = [kit.app, waiting.get(user)];
+      const { options = drawn } = earlier ?? {};
+      if (verb === 'enqueue') {
+        const { id, isDuplicate } = await queues.enqueue(Reminders, user, { ...options, deduplicationId: user });
+        expect(isDuplicate).toBe(earlier !== undefined);
+        waiting.set(user, { id, options });
+      } else if (verb === 'purge') await queues.purge(Reminders).then(() => waiting.clear());
+      else if (earlier !== undefined && waiting.delete(user))
+        await queues.cancel(Reminders, verb === 'cancel by id' ? earlier.id : { deduplicationId: user });
+      await kit.suffer(incident);
+    }
+    const sent: string[] = [];
+    kit.app.queues.consume(Reminders, ({ payload }) => void sent.push(payload));
+    await kit.system.advance(2 * HOUR);
+    expect(sent.toSorted()).toEqual([...waiting.keys()].sort());
+  });
+  await fc.assert(property, { numRuns: repetitions(40) });
+});
