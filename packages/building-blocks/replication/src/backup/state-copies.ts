@@ -6,7 +6,7 @@ import type { Ticks } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import { PAGE_BYTES } from '@troupe/service-kit';
 import { type Applying, chunkAt, plainToBytes } from '@troupe/state-machine';
-import { asCoreData, type Page, pagedBytes, type SnapshotBytes } from '@troupe/state-machine/internal';
+import { asCoreData, type Page, pagedBytes, type ScanQueue, type SnapshotBytes } from '@troupe/state-machine/internal';
 
 /** A query about a copy of a member's state. `index` is the position at which the copy began. */
 export type CopyQuery =
@@ -59,7 +59,13 @@ export const isCopyQuery = (query: { readonly kind: string }): query is CopyQuer
 
 /** The copies that one member is serving. */
 export class StateCopies {
+  readonly #scans: ScanQueue | undefined;
   #copies: Copy[] = [];
+
+  /** @param scans the queue in which the copies are serialized */
+  constructor(scans?: ScanQueue) {
+    this.#scans = scans;
+  }
 
   /** Call it for every command that the member applies. */
   record(command: unknown, { index, time }: Applying): void {
@@ -98,7 +104,7 @@ export class StateCopies {
       return LOST;
     }
     if (query.kind === 'copy-begin') {
-      const serializer = serialize();
+      const serializer = this.#scans?.run(serialize()) ?? serialize();
       const recorded = query.hasTail ? [] : undefined;
       this.#copies.push({
         id,

@@ -1,4 +1,5 @@
 import { type MachineCommand, machineOf } from '@troupe/state-machine';
+import { ScanQueue } from '@troupe/state-machine/internal';
 import { expect, it } from 'vitest';
 import { markerOf, memberMachine } from '../member-machine.ts';
 import { MemberDigests } from './member-digests.ts';
@@ -24,7 +25,8 @@ it('never overlaps a digest with another call of a user’s snapshotInTurns', ()
   };
   const running = machineOf(memberMachine(machine, {}));
   const host = { now: () => 0, after: () => () => {} };
-  const digests = new MemberDigests({ host, rank: 0, machine, state: running.state } as never);
+  const member = { scans: (running.scans = new ScanQueue()) };
+  const digests = new MemberDigests({ host, rank: 0, machine, member, state: running.state } as never);
   const run = (command: object): void =>
     digests.onApplied(command as MachineCommand, running(command as MachineCommand));
   const begin = (id: string): void => {
