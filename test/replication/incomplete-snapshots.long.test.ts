@@ -74,3 +74,81 @@ it.each(['raft', 'paxos'])('%s keeps its log for one more period if the state ca
   expect(answer).toEqual([INTERVAL - 2, 1, null]);
   expect(health).toContain('keeps its log, because its snapshot does not restore its state. state.banned');
 });
+
+it.each(['raft', 'paxos', 'pbft'])('a large machine on %s keeps an omitted field', async (protocol) => {
+  const padding = 'x'.repeat(5 << 20);
+  const program: Program = {
+    ...users,
+    create: () => ({ ...users.create(), padding }),
+    restore: (data) => ({ ...users.restore?.(data), padding }),
+  };
+  const { answer, log } = await crash(`a machine on ${protocol}`, program, [0, INTERVAL + 2]);
+  expect(answer).toEqual([INTERVAL + 2, 1, null]);
+  expect(log).toContain('state.banned');
+});
+
+describe('a machine with private fields', () => {
+  class Users {
+    count = 0;
+    readonly #banned: Set<string>;
+    #label: string | undefined;
+    constructor(banned: string[] = []) {
+      this.#banned = new Set(banned);
+    }
+    get banned(): Set<string> {
+      return this.#banned;
+    }
+    label(): string {
+      return (this.#label ??= `${this.count} users`);
+    }
+  }
+  const omitting: Program = {
+    ...users,
+    create: () => new Users(),
+    restore: (data) => Object.assign(new Users(), JSON.parse(Buffer.from(data).toString())),
+  };
+  const complete: Program = {
+    ...omitting,
+    snapshot: ({ count, banned }) => Buffer.from(JSON.stringify([count, ...banned])),
+    restore(data) {
+      const [count, ...banned] = JSON.parse(Buffer.from(data).toString());
+      return Object.assign(new Users(banned), { count });
+    },
+  };
+
+  it.each([
+    ['raft', 0],
+    ['raft', 2 * INTERVAL],
+    ['paxos', 0],
+  ])('on %s keeps its log and degrades health, if one is omitted after %i writes', async (protocol, before) => {
+    const { answer, health } = await crash(`a machine on ${protocol}`, omitting, [before, INTERVAL - 2]);
+    expect(answer).toEqual([before + INTERVAL - 2, 1, null]);
+    expect(health).toContain('keeps its log, because its snapshot does not restore its state. state.#banned');
+  });
+
+  it('on pbft logs an error if one is omitted', async () => {
+    const { log } = await crash('a machine on pbft', omitting, [0, INTERVAL]);
+    expect(log).toMatch(/state\.#banned.*cannot keep the data that its checkpoints omit/);
+  });
+
+  it.each(['raft', 'pbft'])('on %s reports nothing for a complete snapshot', async (protocol) => {
+    const { answer, log } = await crash(`a machine on ${protocol}`, complete, [0, 3 * INTERVAL]);
+    expect(answer).toEqual([3 * INTERVAL, 1, null]);
+    expect(log).not.toContain('does not restore');
+  });
+
+  it.each(['raft', 'pbft'])(
+    'on %s keeps serving, and ends healthy, if reads fill a private cache',
+    async (protocol) => {
+      const main = mainOf(`a machine on ${protocol}`, { ...complete, query: (state) => state.label() });
+      await simulateProcesses({ processes: { host: main } }, async (world) => {
+        await world.whenUp('host');
+        await world.call('host', async ({ write, read, system }) => {
+          await read(0);
+          for (let left = 4 * INTERVAL; left > 0; left--) await write(1);
+          expect(await system.health()).toMatchObject({ isHealthy: true });
+        });
+      });
+    },
+  );
+});

@@ -3,6 +3,7 @@ import type { Context } from '@troupe/actors';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import { atOnce, plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { AnyMachine } from './check-messages.ts';
+import type { Work } from './fallback.ts';
 import { readLargeValue, writeLargeValue } from './large-value.ts';
 import { PostponedSnapshot } from './state-samples.ts';
 import { PeriodicCheck, type WholeState, withWholeState } from './whole-state.ts';
@@ -16,7 +17,7 @@ interface Stored {
 const NAME = 'whole-states';
 const FORMAT = 1;
 /** Checkpoints are frequent, and calls wait for them. */
-const LIMITS = { bytesMax: 256 << 10, repeatedBytesMax: 16 << 10 } as const;
+const ALWAYS_CHECKED_BYTES = 16 << 10;
 
 /** @internal Checks the checkpoints of a member, and keeps what they omit in its store. */
 export class StoredWholeStates {
@@ -29,25 +30,30 @@ export class StoredWholeStates {
     this.#ctx = ctx;
     this.#store = store;
     this.#machine = machine;
-    this.#check = new PeriodicCheck(ctx, machine, LIMITS);
+    this.#check = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
   }
 
   /**
-   * Call it before the checkpoint of this state is written.
+   * Returns the work that must precede the checkpoint of this state, if there is any.
    *
    * @param isStopping a stop has its own check, so only a checkpoint that is known to be incomplete needs this one
    */
-  onCheckpoint(position: number, state: unknown, isStopping: boolean): void {
+  beforeCheckpoint(position: number, state: unknown, isStopping: boolean): Work<void> | undefined {
+    return this.#check.isDue(state) ? this.#keep(position, state, isStopping) : undefined;
+  }
+
+  *#keep(position: number, state: unknown, isStopping: boolean): Work<void> {
     try {
       if (isStopping && this.#read().length === 0) return;
-      const whole = this.#check.wholeStateFor(state);
+      const whole = yield* this.#check.wholeStateFor(state);
       if (whole === undefined) return;
       const states = [...this.#read().slice(-1), [position, whole] as const];
       writeLargeValue(this.#store(), NAME, plainToBytes({ format: FORMAT, states } satisfies Stored));
     } catch (error) {
       // The core's next write meets the same failure of the disk, and reports it.
       if (!(error instanceof PostponedSnapshot)) return;
-      this.#ctx.log.error({ member: this.#ctx.name }, 'a member cannot keep the data that its checkpoints omit');
+      const { log, name: member } = this.#ctx;
+      log.error({ member }, 'a member cannot keep the data that its checkpoints omit');
     }
   }
 

@@ -27,6 +27,8 @@ interface Start {
   readonly peersKey?: string;
 }
 
+const ALWAYS_CHECKED_BYTES = 1 << 20;
+
 /** The reply of Raft or Paxos to 'take-snapshot'. */
 interface SnapshotReply {
   readonly lastIncludedIndex?: number;
@@ -166,10 +168,16 @@ function hostOf(
   attach();
   running.scans = scans;
   if (hasher === undefined) return [member, attach];
-  const periodic = new PeriodicCheck(ctx, machine);
+  const periodic = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
+  function* addWholeState(): Work<void> {
+    current().whole = yield* scans.run(periodic.wholeStateFor(current().inner.inner));
+  }
   running.beforeSnapshot = () => {
-    scans.interrupt('optional');
-    current().whole = periodic.wholeStateFor(current().inner.inner);
+    // A stop has its own check, which skips a large state.
+    if (member.isStopping && !periodic.isIncomplete && !current().wasWhole) return undefined;
+    if (!periodic.isDue(current().inner.inner)) return undefined;
+    checked = undefined;
+    return addWholeState();
   };
   running.onIndexApplied = () => {
     checked = undefined;

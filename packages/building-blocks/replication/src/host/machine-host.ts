@@ -5,12 +5,13 @@
 import type { Context } from '@troupe/actors';
 import { clientHost } from '@troupe/service-kit';
 import { ScanQueue } from '@troupe/state-machine/internal';
-import type { CheckRequest } from '../checks/check-messages.ts';
+import type { CheckReply, CheckRequest } from '../checks/check-messages.ts';
 import { FALLBACK, type Work } from '../checks/fallback.ts';
 import { codeAt, ReplayCheck } from '../checks/replay-check.ts';
 import { type Restorable, RestoreCheck } from '../checks/restore-check.ts';
 import { type StateHash, StateHasher } from '../checks/state-hasher.ts';
 import { MemberVersions, type VersionSetup } from '../versions/member-versions.ts';
+import type { VersionReport } from '../versions/version-report.ts';
 
 /** @internal What differs between the engines. */
 export interface Engine<Whole> extends VersionSetup {
@@ -39,6 +40,8 @@ export class MachineHost<Whole = unknown> {
   readonly replay: ReplayCheck | undefined;
   /** The size of the latest periodic or restored snapshot. */
   snapshotBytes = 0;
+  /** Whether a clean stop has begun. */
+  isStopping = false;
   readonly #engine: Engine<Whole>;
 
   constructor(ctx: Context, engine: Engine<Whole>) {
@@ -80,8 +83,9 @@ export class MachineHost<Whole = unknown> {
   }
 
   /** Returns the reply to a request of its own, or else undefined. */
-  answer(request: unknown): object | undefined {
-    return this.versions.answer(request as never) ?? this.replay?.answer(request as CheckRequest);
+  answer(request: CheckRequest | undefined): CheckReply | VersionReport | undefined {
+    this.isStopping ||= request?.kind === 'check-restore';
+    return this.versions.answer(request) ?? this.replay?.answer(request);
   }
 
   /** @param failure what the core or its machine threw, if that has ended the member */
