@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { checkTiers, listTests, splitTests } from './tiers.ts';
+import { checkTiers, listTests, slowTests, splitTests } from './tiers.ts';
 
 const SERVICES = 'test/services/threads.test.ts';
 
@@ -8,6 +8,11 @@ it('moves slow files out of npm test, but keeps every package and the services',
   const files = [...Object.keys(times), 'test/services/new', 'test/services/not-run'];
   const before = ['test/services/quick', 'test/services/not-run', 'test/services/deleted'];
   expect(splitTests(files, before, times, 3)).toEqual(['packages/a/src/slow', 'test/services/not-run']);
+});
+
+it('names the slow files of npm test that a split would move', () => {
+  const times = { 'test/a/quick': 1, 'test/a/slow': 6, 'test/a/slower': 9, 'test/a/listed': 20, [SERVICES]: 60 };
+  expect(slowTests(Object.keys(times), ['test/a/listed'], times, 5)).toEqual(['test/a/slower', 'test/a/slow']);
 });
 
 it('reports a stale entry, and a list that leaves out a package or the services', () => {

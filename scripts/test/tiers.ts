@@ -51,6 +51,18 @@ export function splitTests(
   return files.filter((path) => secondsOf(path) > secondsMax && !kept.includes(path));
 }
 
+/** Returns the files of `npm test` that took more than `secondsMax` and that a split would move, the slowest first. */
+export function slowTests(
+  files: readonly string[],
+  integration: readonly string[],
+  times: TestTimes,
+  secondsMax: number,
+): string[] {
+  return splitTests(files, integration, times, secondsMax)
+    .filter((path) => !integration.includes(path))
+    .sort((a, b) => (times[b] ?? 0) - (times[a] ?? 0));
+}
+
 /** Reports stale entries in the list of integration tests, and packages that `npm test` would leave out. */
 export function checkTiers(files: readonly string[], integration: readonly string[] = INTEGRATION): Finding[] {
   const quick = files.filter((path) => !integration.includes(path));

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
+import { BROKER_CASES } from '@troupe/test/broker-cases';
 import { describe, it } from 'vitest';
 import { settingsOf } from '../options.ts';
-import { BROKER_CASES, hasNatsServer, type NatsServer, startNats, startProxy } from '../testing/index.ts';
+import { hasNatsServer, type NatsServer, startNats, startProxy } from '../testing/index.ts';
 import { natsBroker } from './nats-broker.ts';
 
 describe.skipIf(!hasNatsServer())('the NATS client (needs nats-server)', { timeout: 60_000 }, () => {

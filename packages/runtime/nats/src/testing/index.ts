@@ -1,4 +1,3 @@
-export { BROKER_CASES, type BrokerCase, type BrokerFixture } from '@troupe/cluster/testing';
 export { hasNatsServer, type NatsBroker, type NatsBrokerOptions, type NatsServer, startNats } from './broker.ts';
 export { freePorts } from './free-ports.ts';
 export { type LoopbackProxy, startProxy } from './proxy.ts';

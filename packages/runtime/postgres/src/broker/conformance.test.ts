@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BROKER_CASES } from '@troupe/cluster/testing';
+import { BROKER_CASES } from '@troupe/test/broker-cases';
 import { hasPostgres, type Postgres, startPostgres } from '@troupe/test/postgres';
 import pg from 'pg';
 import { startProxy } from 'troupe/nats/testing';

@@ -17,7 +17,6 @@ import {
   type SystemSnapshot,
 } from '@troupe/actors';
 import { currentProcess, type Host, type SystemLauncher } from '@troupe/actors/host';
-import { checkDefaults } from '@troupe/actors/internal';
 import type { ComputePoolOptions } from '../compute/pool-options.ts';
 import { jsonLogger, LOG_LEVELS } from '../host/log.ts';
 import { loadModule, mustNotBeNode } from '../host/node-thread.ts';
@@ -83,7 +82,6 @@ const OPTIONS: { readonly [K in keyof Required<CreateOptions>]: true } = {
   clock: true,
   cluster: true,
   compute: true,
-  defaults: true,
   definitions: true,
   drainTimeout: true,
   handleSigterm: true,
@@ -104,7 +102,6 @@ function checkOptions(options: CreateOptions): void {
   mustHaveOnly('createSystem', options, Object.keys(OPTIONS));
   for (const name of ['supervision', 'compute'] as const)
     if (options[name] !== undefined) mustBeObject(name, options[name]);
-  checkDefaults(options.defaults);
   ringBytesOption(options.ringBytes);
   const { handleSigterm, logger, logLevel } = options;
   if (logLevel !== undefined && !LOG_LEVELS.has(logLevel))

@@ -1,4 +1,4 @@
-import { BROKER_CASES } from '@troupe/nats/testing';
+import { BROKER_CASES } from '@troupe/test/broker-cases';
 import { describe, expect, it } from 'vitest';
 import { type Chooser, defaultChooser } from '../choices/chooser.ts';
 import { RandomChooser } from '../choices/random-chooser.ts';

@@ -1,5 +1,4 @@
 /** Validates the definition of a simulation of processes. */
-import { checkDefaults } from '@troupe/actors/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { checkFaultNames, checkNames, checkPhases, demand } from '../definition.ts';
 import { simError } from '../errors.ts';
@@ -26,7 +25,6 @@ const KEYS: Readonly<Record<keyof ProcessSimulation, true>> = {
   shape: true,
   shownActors: true,
   nodeApis: true,
-  defaults: true,
 };
 
 /** @throws TROUPE_SIM_DEFINITION naming the invalid field. */
@@ -59,7 +57,6 @@ export function checkProcessDefinition(simulation: ProcessSimulation<Record<stri
   checkFaultNames(faults || undefined, PROCESS_FAULTS);
   const limits = faultLimits(faults);
   try {
-    checkDefaults(simulation.defaults);
     // The broker validates its own limits.
     assertBounds({ ...limits, broker: {} } as unknown as FaultBounds);
   } catch (error) {
