@@ -46,6 +46,7 @@ export {
   spawnReachable,
   watchMembers,
 } from './groups/member-actors.ts';
+export type { MembersPlan } from './groups/members-plan.ts';
 export {
   checkStorage,
   mustBeMembers,
@@ -61,7 +62,7 @@ export {
 } from './groups/placement.ts';
 export { type GroupPlan, type PreparedGroup, prepareGroup } from './groups/prepare-group.ts';
 export { listMember } from './groups/presence.ts';
-export { type MembersPlan, startMembers } from './groups/start-members.ts';
+export { startMembers } from './groups/start-members.ts';
 export { Lifetime, type LifetimeHost } from './lifetime.ts';
 export { limitedCall, memberStatuses, withinLimits } from './limited-call.ts';
 export { acceptInvitations, CHANGE_TIMEOUT, withInvitation } from './members/invitations.ts';

@@ -4,7 +4,7 @@ import type { Volume } from '@troupe/actors/host';
 import type { HeldPeers } from '@troupe/actors/internal';
 import { type NodeId, TroupeError } from '@troupe/protocol';
 import { Lifetime, listMember, type MembersPlan, pickPlacement, placementOf, startMembers } from '@troupe/service-kit';
-import { type RecordKeeper, type RecordOptions, RestoredCounters, recordOf } from '@troupe/service-kit/internal';
+import { type RecordKeeper, type RecordOptions, RestoredCounters } from '@troupe/service-kit/internal';
 import type { LightProcess, Outcome } from '../light-process.ts';
 import { NAMES, type Site, volumes } from '../site.ts';
 
@@ -34,6 +34,8 @@ export const ModelMember = defineActor(import.meta, 'ModelMember', {
   on: { request: (_state, _request: unknown) => ({ status: { role: 'follower', leader: null, log: [] } }) },
 });
 
+const refill = async (volume: Volume): Promise<void> => write(volume, 'refilled');
+
 export class Service {
   readonly process: LightProcess;
   readonly options: Options;
@@ -45,6 +47,7 @@ export class Service {
   replace: ((self: NodeId) => Promise<void>) | undefined = undefined;
   readonly #site: Site;
   readonly #lifetime: Lifetime;
+  #record: RecordKeeper | undefined;
 
   /** @param name the name of the process, for a group across processes */
   constructor(site: Site, options: Options, name?: NodeId) {
@@ -55,7 +58,7 @@ export class Service {
   }
 
   get record(): RecordKeeper {
-    return recordOf(this.#lifetime);
+    return this.#record as RecordKeeper;
   }
 
   get running(): NodeId[] {
@@ -69,7 +72,12 @@ export class Service {
   async start(): Promise<Outcome<unknown>> {
     const [{ run }, { process }, holdsPrivateKeys] = [this.#site, this, this.#site.run.oneIn(2, 'private keys')];
     const outcome = await process.attempt(() => startMembers(this.#lifetime, { ...this.#plan(), holdsPrivateKeys }));
-    if (outcome.value) run.expect('the started members', [...outcome.value.keys()].sort(), this.running);
+    if (outcome.value) {
+      const { running, launcher, record } = outcome.value;
+      run.expect('the started members', [...running.keys()].sort(), this.running);
+      this.#record = record;
+      this.replace = async (self) => void (await launcher.rebuild(self, refill));
+    }
     const isClustered = process.name !== undefined;
     for (const start of process.named.values() as Iterable<object>)
       run.expect(
@@ -105,7 +113,6 @@ export class Service {
       options.restore === undefined
         ? undefined
         : { file: 'backup', id: options.restore, counters: new RestoredCounters({}) };
-    const refill = async (volume: Volume): Promise<void> => write(volume, 'refilled');
     const record: RecordOptions = {
       faults,
       olderCopies,
@@ -145,7 +152,6 @@ export class Service {
       positionOf: async (member) => this.positions.get(idOf(member)) ?? (await Promise.reject(new Error('busy'))),
       ...(quorum !== undefined && { canRunWith: (running) => running.length >= quorum }),
       refill: join ? (_self, volume) => refill(volume) : undefined,
-      onReplaceable: (replace) => (this.replace = (self) => replace(self, refill)),
       isUnused: options.bootstraps ? (volume) => volume.stores().length === 0 : undefined,
     };
   }

@@ -1,7 +1,7 @@
 /** What Paxos and PBFT contribute to a member change. A *stop* in the log ends an *epoch*, and names the next members. */
 import type { ErrorCode, NodeId } from '@troupe/protocol';
 import { createError, type RequestOptions } from '@troupe/service-kit';
-import type { MemberLauncher } from '@troupe/service-kit/internal';
+import type { AnyLauncher } from '@troupe/service-kit/internal';
 
 /** The members between two changes. The founders are those of epoch 0. */
 export interface Epoch {
@@ -19,7 +19,7 @@ export type Standing = 'unresponsive' | 'behind' | 'candidate' | 'voter' | 'reti
 
 /** The members that this process runs. */
 export interface LocalMembers<E> {
-  readonly launcher: MemberLauncher;
+  readonly launcher: AnyLauncher;
   /** Starts a stopped member on a new store, which never votes in `current` or earlier. */
   join(member: NodeId, node: string | undefined, current: E): Promise<void>;
   /** Called when a member has been started or stopped. */

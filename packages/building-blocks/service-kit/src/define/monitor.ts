@@ -1,6 +1,6 @@
 /** The health of a service from `defineService` that this process has started. */
 import type { NodeId } from '@troupe/protocol';
-import { recordOf } from '../groups/start-members.ts';
+import type { RecordKeeper } from '../groups/record-keeper.ts';
 import type { Lifetime } from '../lifetime.ts';
 import { memberStatuses } from '../limited-call.ts';
 import { type GroupView, groupFindings, membersIn } from '../monitoring/group-health.ts';
@@ -9,7 +9,13 @@ import { addCheck } from '../monitoring/service-monitor.ts';
 import { HAS_LEFT } from './crash-stop-watch.ts';
 import type { Members } from './members.ts';
 
-export function monitorService(lifetime: Lifetime, kind: string, members: Members, isClustered: boolean): void {
+export function monitorService(
+  lifetime: Lifetime,
+  kind: string,
+  members: Members,
+  record: RecordKeeper,
+  isClustered: boolean,
+): void {
   const { host } = lifetime;
   const ask = (id: string, timeout: number) => members.ask(id as NodeId, timeout);
   const track = trackProgress(host, async (id, timeout) => (await ask(id, timeout)).progress ?? { position: 0 });
@@ -29,6 +35,6 @@ export function monitorService(lifetime: Lifetime, kind: string, members: Member
     return { isClustered, members: await track(views, { found, goal, deadline }) };
   };
   addCheck(lifetime, kind, async ({ timeout }) =>
-    groupFindings(lifetime, kind, await recordOf(lifetime).complete(view(timeout), timeout)),
+    groupFindings(lifetime, kind, await record.complete(view(timeout), timeout)),
   );
 }

@@ -13,7 +13,7 @@ import {
   type StorageOption,
   startMembers,
 } from '@troupe/service-kit';
-import { type MemberLauncher, restoredOptions, storageHost } from '@troupe/service-kit/internal';
+import { restoredOptions, storageHost } from '@troupe/service-kit/internal';
 import { setsRoles } from '../core/multi/options.ts';
 import { type PaxosOptions, type PaxosSettings, paxosSettings } from '../index.ts';
 import type { PaxosDefinition } from './define-paxos.ts';
@@ -61,8 +61,7 @@ export async function startPaxosMembers(lifetime: Lifetime, plan: MembersPlan): 
   };
   const settings = paxosSettings(optionsOf(founders[0] as NodeId));
   const { acceptors, proposers, phase1Quorum, phase2Quorum } = settings;
-  let launcher!: MemberLauncher<AsyncDisposable & MemberRef>;
-  await startMembers(lifetime, {
+  const { running, launcher } = await startMembers(lifetime, {
     ...name,
     placement,
     storage,
@@ -75,15 +74,13 @@ export async function startPaxosMembers(lifetime: Lifetime, plan: MembersPlan): 
     },
     definition: machine.core,
     optionsOf: (self, location) => ({ ...optionsOf(self), location, acceptMachine }),
-    onLauncher: (given) => {
-      launcher = given;
-    },
+    handlesJoins: true,
     subscriber: events.listener,
-    canRunWith: (running) =>
+    canRunWith: (started) =>
       known === undefined
-        ? running.some((id) => proposers.includes(id)) &&
-          running.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum)
-        : 2 * running.length > placement.members.length,
+        ? started.some((id) => proposers.includes(id)) &&
+          started.filter((id) => acceptors.includes(id)).length >= Math.max(phase1Quorum, phase2Quorum)
+        : 2 * started.length > placement.members.length,
     whenLoaded: (member, load) => member.ask.request({ kind: 'status' }, load),
     record: {
       machine: {
@@ -100,9 +97,7 @@ export async function startPaxosMembers(lifetime: Lifetime, plan: MembersPlan): 
     },
   });
   const own = launcher.running;
-  const refs = new Map<NodeId, MemberRef>(
-    [...placement.local.keys()].flatMap((id) => (own.has(id) ? [[id, own.get(id) as MemberRef]] : [])),
-  );
+  const refs: Map<NodeId, MemberRef> = running;
   const local: LocalMembers<PaxosEpoch> = {
     launcher,
     async join(self, node, current) {

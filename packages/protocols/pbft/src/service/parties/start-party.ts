@@ -81,9 +81,9 @@ export async function startParty<Command, Query, Result, Answer>(
         direct: { self, channel: reportChannel(dialers) },
       },
     };
-    const { replicas, events } = await startReplicas(lifetime, plan);
+    const { replicas, events, record } = await startReplicas(lifetime, plan);
     const replica = replicas.get(self) as ReplicaRef;
-    const served = servedReplica(lifetime, party, replica);
+    const served = servedReplica(lifetime, party, replica, record);
     const acceptor = new Acceptor(host, party.transport, group.group, roster, served, server);
     lifetime.defer(() => acceptor.close());
     const endpoints = party.endpoints().set(self, replica);
@@ -96,7 +96,7 @@ export async function startParty<Command, Query, Result, Answer>(
       isDirect: true,
       releases,
     });
-    monitorGroup(lifetime, handle, { isClustered: true, self, storage, group });
+    monitorGroup(lifetime, handle, { isClustered: true, self, storage, record, group });
     await handle.groupVersions.start([self], true);
     return handle;
   });
