@@ -107,6 +107,51 @@ describe.each([
     }));
 });
 
+describe('raft.restore', () => {
+  const marker = 'data/a.bootstrapping';
+  const restore = () => raft.restore('backup', { name: 'g', nodes: Object.keys(nodes), directory: 'data' });
+  const backUp = async (system: System) => {
+    await using handle = await raft.start(system, { machine: Other, name: 'old', nodes, storage: 'memory' });
+    await handle.propose({ ...put, value: 'restored' });
+    await handle.backup('backup');
+  };
+  /** Writes a new value, and returns the one before it. */
+  const swap = async (system: System) => {
+    await using handle = await raft.start(system, { machine: Other, name: 'g', nodes, storage });
+    const before = await handle.read({ kind: 'get', key: put.key });
+    await handle.propose({ ...put, value: 'written' });
+    return before;
+  };
+
+  it('that was killed can be repeated', { timeout: 120_000 }, async () => {
+    let resumed = 0;
+    for (let ticks = 0, isDone = false; !isDone; ticks += 3)
+      await simulate(['a'], async (world) => {
+        await world.call('a', backUp);
+        isDone = await interrupt(world, 'a', ticks, restore);
+        const disk = world.disk('a');
+        const [isMarked, hasStore] = [await disk.exists(marker), await disk.exists('data/a')];
+        if (isMarked && hasStore) resumed++;
+        if (isMarked || !hasStore) await world.call('a', restore);
+        expect(await world.call('a', swap)).toMatchObject({ entry: { value: 'restored' } });
+      });
+    expect(resumed).toBeGreaterThan(0);
+  });
+
+  it('never deletes stores that have run, even if its marker is left', () =>
+    simulate(['a'], async (world) => {
+      const text = `${JSON.stringify({ version: 1, group: 'g', members: Object.keys(nodes) })}\n`;
+      await world.call('a', backUp);
+      await world.call('a', restore);
+      await world.disk('a').writeFile(marker, text);
+      await world.call('a', restore);
+      await world.disk('a').writeFile(marker, text);
+      await world.call('a', swap);
+      expect(await outcomeOf(world.call('a', restore))).toBe('TROUPE_RAFT_STORE_EXISTS');
+      expect(await world.call('a', swap)).toMatchObject({ entry: { value: 'written' } });
+    }));
+});
+
 it('stores that ran with create: false are kept, although the marker of their creation was left', () =>
   simulate(['a'], async (world) => {
     const write = (create: boolean) =>

@@ -47,7 +47,7 @@ export const RESOLVED = 'resolved';
 export const FILES_MISSING: RegExp = /files of a member are missing/;
 export const RAFT_RETRY: RegExp = /cannot update the store's Raft group/;
 /** A start finishes the addition of a voter that a stop has interrupted. */
-export const VOTER_RESUMES: RegExp = /no usable store, and joins|moved the store of a former member/;
+export const VOTER_RESUMES: RegExp = /no usable store, and joins|moving the store of a former member/;
 const OF_VOTER_CHANGES = /members that Raft was started with|removed joins its group again/;
 
 export const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => RESOLVED, codeOf);

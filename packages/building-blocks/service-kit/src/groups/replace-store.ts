@@ -21,6 +21,19 @@ export function mustNotBeReserved(member: string): void {
     throw optionInvalid('member', `a name other than '${REPLACED}', which is the directory of former stores`, member);
 }
 
+const formerPathOf = (host: ClientHost, location: StoreLocation): string =>
+  join(replacedDirectoryOf(location), `${location.self}-${Math.floor(host.wall())}`);
+
+/** @internal Moves a store to `.replaced`, and logs its new path first. @throws (rejects) TROUPE_STORAGE_… */
+export async function moveStoreAside(host: ClientHost, location: StoreLocation, message: string): Promise<void> {
+  const { disk } = host;
+  const path = formerPathOf(host, location);
+  host.log.warn({ name: location.cluster, member: location.self, path }, message);
+  await disk.makeDirectory(dirname(path));
+  await disk.rename(location.path, path);
+  for (const parent of [dirname(path), dirname(location.path)]) await disk.syncDirectory(parent);
+}
+
 const nextPathOf = (location: StoreLocation): string => join(replacedDirectoryOf(location), `${location.self}.new`);
 
 /**
@@ -51,7 +64,7 @@ export async function replaceStore(
   const origin = await prepared.originForJoin();
   if (origin !== undefined) await writeOrigin(next, origin, disk);
   await complete?.(next);
-  if (await disk.exists(path)) await disk.rename(path, join(directory, `${self}-${Math.floor(host.wall())}`));
+  if (await disk.exists(path)) await disk.rename(path, formerPathOf(host, location));
   await disk.rename(next.path, path);
   for (const parent of [dirname(path), directory]) await disk.syncDirectory(parent);
   await prepared.record.created(self);

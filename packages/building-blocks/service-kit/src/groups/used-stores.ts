@@ -2,13 +2,13 @@
  * Release 0.2 runs the stores of an unfinished restore if its list of members lacks the first one, and leaves no record of
  * that. The first store then has only restored data, so repeating the restore may delete it and any partial copy of it.
  */
-import { dirname, join } from 'node:path';
 import type { LogStore, Volume } from '@troupe/storage';
 import type { ClientHost } from '../client-host.ts';
 import type { StoreLocation } from '../volumes/location.ts';
 import { readOrigin, restoreTimeOf } from '../volumes/origin.ts';
 import type { Volumes } from '../volumes/volumes.ts';
 import { hasData, unlessIncomplete } from './creation-marker.ts';
+import { moveStoreAside } from './replace-store.ts';
 
 /**
  * Moves the stores whose data the first store lacks to `.replaced`. That is no error, because a backup may have different
@@ -26,15 +26,11 @@ export async function keepUsedStores(
   const first = restoreTimeOf(origin) === undefined ? undefined : locations[0];
   for (const location of locations.filter((each) => each !== first)) {
     if (!(await disk.exists(location.path)) || (await isRedundant(volumes, location, first))) continue;
-    const directory = join(dirname(location.path), '.replaced');
-    const path = join(directory, `${location.self}-${Math.floor(host.wall())}`);
-    host.log.warn(
-      { name: location.cluster, member: location.self, path },
+    await moveStoreAside(
+      host,
+      location,
       'moving a store of an interrupted restore aside. If Troupe 0.2 has run on it, it has changes that the backup lacks. Otherwise delete it.',
     );
-    await disk.makeDirectory(directory);
-    await disk.rename(location.path, path);
-    for (const parent of [directory, dirname(directory)]) await disk.syncDirectory(parent);
   }
 }
 

@@ -3,13 +3,15 @@
  * are being created. A bootstrap that finds its own marker deletes what is there, but only if no member has used it: a
  * start does not look at the marker, and the kill may have come after the last store was complete.
  */
-import { readText, removeDurably, type StoreLocation, type Volumes, writeDurably } from '@troupe/service-kit';
 import type { Volume } from '@troupe/storage';
+import { readText, removeDurably, writeDurably } from '../volumes/durable-file.ts';
+import type { StoreLocation } from '../volumes/location.ts';
+import type { Volumes } from '../volumes/volumes.ts';
 
 const VERSION = 1;
 
 /**
- * Runs `create`, after it has removed the remains of an interrupted call for the same stores.
+ * @internal Runs `create`, after it has removed the remains of an interrupted call for the same stores.
  *
  * @param isUnused whether no member has promised anything from this volume
  * @param create creates all stores or none, and rejects if one exists
