@@ -59,7 +59,11 @@ export function fingerprintsOf(
 /** The bundler's plugin adds `hashes`, because a bundle has no source files. */
 function hashesOf(meta: { readonly url: string; readonly hashes?: string }): Hashes {
   if (meta?.hashes !== undefined) return JSON.parse(meta.hashes) as Hashes;
-  const url = URL.parse(meta?.url);
-  // In a bundle without the plugin, the program's code cannot be told from Troupe's.
-  return url?.protocol === 'file:' && url.href !== ownUrl() ? moduleHashes(fileURLToPath(url)).hashes : 0;
+  try {
+    // In a bundle without the plugin, the program's code cannot be told from Troupe's.
+    return meta.url === ownUrl() ? 0 : moduleHashes(fileURLToPath(meta.url)).hashes;
+  } catch {
+    // The URL names no file.
+    return 0;
+  }
 }

@@ -32,10 +32,9 @@ export function moduleHashes(path: string): ModuleHashes {
     const result = hashModule(path);
     if (result !== UNKNOWN) known.set(path, result);
     return result;
-  } catch (error) {
-    // Generated code can be nested too deeply, and a bundle without the plugin may have no parser.
-    if (error instanceof RangeError || (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND') return UNKNOWN;
-    throw error;
+  } catch {
+    // Generated code can be nested too deeply, for example. The program must still load, and its outcomes are compared.
+    return UNKNOWN;
   }
 }
 

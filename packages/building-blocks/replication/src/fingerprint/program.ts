@@ -10,6 +10,14 @@ const MUTATORS =
 /** The functions that change their first argument. */
 const ASSIGNERS = /^(Object\.(assign|defineProperty|defineProperties|setPrototypeOf)|Reflect\.(set|defineProperty))$/;
 
+/** A change of a variable's property, which its values do not list. */
+interface Effect {
+  readonly node: Syntax;
+  readonly path: Path;
+  /** It is found on demand, because handlers use few of the program's variables. */
+  code?: readonly Syntax[];
+}
+
 const moduleOf = (node: Syntax): Syntax => enclosing(node, ({ parent }) => parent === undefined) ?? node;
 
 export class Program implements Surroundings {
@@ -20,7 +28,7 @@ export class Program implements Surroundings {
   readonly #imported = new Map<Syntax, SourceFile | undefined>();
   readonly #globals = new Map<string, Binding>();
   readonly #calls = new Map<Syntax, Syntax[]>();
-  readonly #changes = new Map<Binding, { readonly path: Path; readonly code: readonly Syntax[] }[]>();
+  readonly #changes = new Map<Binding, Effect[]>();
   /** The calls of Troupe's functions, by name. */
   readonly #troupeCalls = new Map<string, Syntax[]>();
   readonly #root: Syntax;
@@ -46,8 +54,7 @@ export class Program implements Surroundings {
       ...modules.flatMap((module) => module.changes),
       ...calls.flatMap((call) => changeBy(call, methods) ?? []),
     ];
-    for (const [binding, change] of changes.flatMap((each) => this.#effectsOf(each)))
-      this.#changes.getOrInsert(binding, []).push(change);
+    for (const change of changes) this.#addEffects(change);
   }
 
   importedBy(node: Syntax, specifier: string): SourceFile | undefined {
@@ -63,8 +70,9 @@ export class Program implements Surroundings {
   }
 
   changesOf(binding: Binding, wanted: Path): readonly Syntax[] {
-    const changes = this.#changes.get(binding) ?? [];
-    return changes.flatMap(({ path, code }) => (startsWith(path, wanted) || startsWith(wanted, path) ? code : []));
+    return (this.#changes.get(binding) ?? [])
+      .filter(({ path }) => startsWith(path, wanted) || startsWith(wanted, path))
+      .flatMap((effect) => (effect.code ??= this.#codeThatRuns(effect.node, ownerOf(binding.node), new Set())));
   }
 
   global(name: string): Binding {
@@ -105,20 +113,17 @@ export class Program implements Surroundings {
     ].filter(isFunction);
   }
 
-  /** A change counts for each variable that refers to the object, if it happens while that variable is set up. */
-  #effectsOf({ node, target }: Change): (readonly [Binding, { path: Path; code: readonly Syntax[] }])[] {
+  /** A change counts for each variable that refers to the object. */
+  #addEffects({ node, target }: Change): void {
     let object = target;
     // Any property may be the one that a computed key names.
     for (let [root] = chainOf(object); root.type === 'MemberExpression' && !root.binding; [root] = chainOf(object))
       object = root.object;
     const { variables } = this.resolver.find({ node: object });
     const isReassigned = target.binding !== undefined && !/^(Call|New)Expression$/.test(node.type);
-    return variables.slice(0, isReassigned ? 1 : undefined).flatMap(([binding, path]) => {
-      // The variable's values already list it.
-      if (binding.values.some((value) => value.node === node.right)) return [];
-      const code = this.#codeThatRuns(node, ownerOf(binding.node), new Set());
-      return code.length > 0 ? [[binding, { path, code }] as const] : [];
-    });
+    for (const [binding, path] of variables.slice(0, isReassigned ? 1 : undefined))
+      if (!binding.values.some((value) => value.node === node.right))
+        this.#changes.getOrInsert(binding, []).push({ node, path });
   }
 
   /** Returns the code that leads to a node, or nothing if neither `owner` nor the top level of a module runs it. */
