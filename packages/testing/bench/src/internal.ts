@@ -3,6 +3,7 @@
 export { LIMITS } from './benchmark.ts';
 export { type Baseline, baselinesIn } from './compare.ts';
 export { htmlReport } from './html-report.ts';
+export { busyMachineNotes, watchOtherProcesses } from './other-processes.ts';
 export type { Result } from './result.ts';
 export { type Sweep, sweep } from './sweep.ts';
 export { regressionsIn, textReport } from './text-report.ts';

@@ -1,4 +1,5 @@
 /** The messages between a sweep and the process that takes one of its measurements. */
+import type { Profiles } from './profiler.ts';
 import type { Result, Settings } from './result.ts';
 
 export interface Job extends Pick<Settings, 'payload' | 'rate'> {
@@ -12,6 +13,9 @@ export interface Job extends Pick<Settings, 'payload' | 'rate'> {
   readonly directory: string | undefined;
   readonly seconds: number;
   readonly timeoutSeconds: number;
+  /** Whether an extra round looks for bottlenecks. */
+  readonly isExplained: boolean;
+  readonly isProfiled: boolean;
 }
 
 export type Phase = 'start-up' | 'setup' | 'run' | 'check' | 'cleanup';
@@ -25,5 +29,5 @@ export interface Failure {
 
 export type JobMessage =
   | { readonly kind: 'progress'; readonly title: string; readonly phase: Phase; readonly line: string | undefined }
-  | { readonly kind: 'done'; readonly result: Result; readonly names: readonly string[] }
+  | { readonly kind: 'done'; readonly result: Result; readonly names: readonly string[]; readonly profiles: Profiles }
   | { readonly kind: 'failed'; readonly failure: Failure };

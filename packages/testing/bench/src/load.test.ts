@@ -30,7 +30,13 @@ async function measure(
   );
   await Promise.allSettled([measuring, vi.advanceTimersByTimeAsync(5_000)]);
   const settings = { benchmark: '<b>', nodes: 1, concurrency, payload: 0, rate, storage: 'memory' } as const;
-  const outcome = { operation: undefined, isChecked: true, problem: undefined, warnings: [] } as const;
+  const outcome = {
+    operation: undefined,
+    isChecked: true,
+    problem: undefined,
+    warnings: [],
+    otherProcessesShare: null,
+  } as const;
   return { ...settings, ...(await measuring), ...outcome };
 }
 

@@ -2,7 +2,7 @@
 import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { byMetric, type Measurement, type Metric } from './result.ts';
 
-const ROUNDS = 5;
+export const ROUNDS = 5;
 
 interface Reading {
   readonly at: number;

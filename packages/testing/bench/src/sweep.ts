@@ -4,13 +4,13 @@
  */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Baseline, compared, worseFigures } from './compare.ts';
 import type { Failure, Job, JobMessage, Phase } from './job.ts';
 import { timedOut } from './load.ts';
-import type { Result } from './result.ts';
+import { describe, type Result, SETTING_NAMES } from './result.ts';
 
 /** Loading modules and starting threads may take this long, even with a shorter timeout. */
 const START_UP_SECONDS = 30;
@@ -18,11 +18,14 @@ const START_UP_SECONDS = 30;
 const EXIT_SECONDS = 2;
 
 /** The options of `sweep`. Without a `name`, it measures every export. An undefined setting has its default. */
-export interface Sweep extends Pick<Job, 'module' | 'name' | 'directory' | 'seconds' | 'timeoutSeconds'> {
+export interface Sweep
+  extends Pick<Job, 'module' | 'name' | 'directory' | 'seconds' | 'timeoutSeconds' | 'isExplained'> {
   readonly nodes: readonly (number | undefined)[];
   readonly concurrency: readonly (number | undefined)[];
   readonly payload: readonly number[];
   readonly rate: readonly (number | null)[];
+  /** The directory for CPU profiles. If there are several results, each gets a folder in it. */
+  readonly profileDirectory: string | undefined;
   /** The results to compare with. */
   readonly baselines: readonly Baseline[] | undefined;
   /** How many more times a benchmark is measured while one of its figures is worse every time. */
@@ -41,17 +44,42 @@ type Done = Extract<JobMessage, { kind: 'done' }>;
  * @throws an error with the `name`, `code` and `stack` of the benchmark's own, if the benchmark fails or hangs
  */
 export async function* sweep(options: Sweep): AsyncGenerator<Result> {
-  const { module, seconds, timeoutSeconds, signal } = options;
+  const { module, seconds, timeoutSeconds, isExplained, profileDirectory, signal } = options;
   const directory = options.directory && join(options.directory, 'data');
   let names: readonly (string | undefined)[] = [options.name];
-  for (const settings of combinations(options))
+  const common = {
+    module,
+    directory,
+    seconds,
+    timeoutSeconds,
+    isExplained,
+    isProfiled: profileDirectory !== undefined,
+  };
+  const all = [...combinations(options)];
+  for (const settings of all)
     for (let at = 0; at < names.length && !signal.aborted; at++) {
-      const done = await measure({ module, name: names[at], directory, seconds, timeoutSeconds, ...settings }, options);
+      const done = await measure({ ...common, name: names[at], ...settings }, options);
       if (done === undefined) return;
       if (options.name === undefined) names = done.names;
-      yield done.result;
+      yield profileDirectory === undefined
+        ? done.result
+        : withProfiles(done, profileDirectory, all.length * names.length);
       if (done.result.problem !== undefined) return;
     }
+}
+
+/** Writes the profiles of one of `count` results, and adds their paths to it. */
+function withProfiles({ result, profiles }: Done, root: string, count: number): Result {
+  const fileName = (text: string): string => text.replace(/[^\p{L}\p{N}_]+/gu, '-');
+  const settings = SETTING_NAMES.filter((name) => name !== 'storage');
+  const directory = count === 1 ? root : join(root, fileName(describe(result, settings)));
+  mkdirSync(directory, { recursive: true });
+  const paths = Object.entries(profiles).map(([thread, profile]) => {
+    const path = join(directory, `${fileName(thread)}.cpuprofile`);
+    writeFileSync(path, profile);
+    return path;
+  });
+  return { ...result, profiles: paths };
 }
 
 /** Measures and compares one benchmark. A busy machine can slow down a whole process, which only another one reveals. */

@@ -6,6 +6,7 @@
 import type { StorageErrorCode } from '../errors.ts';
 import { OpenStores } from '../open-stores.ts';
 import type { StoreBatch, SyncOptions, Volume } from '../store.ts';
+import { traceSync } from '../sync-trace.ts';
 import { volumeEnded } from '../volume-errors.ts';
 import type { CommitParts, Commits } from './commits.ts';
 import { LmdbStore } from './lmdb-store.ts';
@@ -152,7 +153,7 @@ export class LmdbVolume extends OpenStores<LmdbStore> implements Volume {
   private async commit(): Promise<void> {
     const bytes = this.unsyncedBytes;
     try {
-      await this.parts.commits.flush();
+      await traceSync(this.path, () => this.parts.commits.flush());
     } catch (error) {
       const { code } = error as { code: StorageErrorCode };
       if (code !== 'TROUPE_STORAGE_FULL') this.end(code);

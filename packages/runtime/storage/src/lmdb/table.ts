@@ -13,6 +13,7 @@ import { checkTableKey } from '../batch.ts';
 import { storageError } from '../errors.ts';
 import { removeJournals } from '../journal/journal.ts';
 import { syncAncestors } from '../sync-path.ts';
+import { traceSync } from '../sync-trace.ts';
 import { corrupt, foreignOwner, locked, volumeEnded } from '../volume-errors.ts';
 import { committed } from './copy-volume.ts';
 import { diskError } from './disk-errors.ts';
@@ -200,7 +201,7 @@ class LmdbTable implements Table {
     const rows = encodeRows(changes);
     // Damage then fails only this commit, and not the checkpoint that all later ones need.
     if (this.validated !== undefined) for (const [key] of changes) this.validated.cover(storedKey(key));
-    await this.commits.commit(rows);
+    await traceSync(this.path, () => this.commits.commit(rows));
   }
 
   private valueOf(key: Buffer): Buffer | undefined {
