@@ -1,34 +1,10 @@
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { type Browser, chromium } from 'playwright-core';
 import * as raft from 'troupe/raft';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { describeInBrowser, POLL } from './fixtures/browser.ts';
 import { inspected } from './fixtures/client.ts';
 import { Box, Player, RaftStore } from './fixtures/definitions.ts';
 
-const executablePath = (process.env['PATH'] ?? '')
-  .split(delimiter)
-  .map((folder) => join(folder, 'chromium'))
-  .find((path) => existsSync(path));
-const args = ['--disable-background-networking', '--disable-component-update', '--disable-sync'];
-const POLL = { timeout: 30_000 };
-
-describe.skipIf(executablePath === undefined)('the page of the inspector (needs Chromium)', () => {
-  let browser: Browser;
-  beforeAll(async () => {
-    browser = await chromium.launch({ executablePath: executablePath as string, args });
-  }, POLL.timeout);
-  afterAll(() => browser.close(), POLL.timeout);
-
-  async function open(url: URL, view: string) {
-    const page = await browser.newPage();
-    onTestFinished(() => page.close());
-    page.setDefaultTimeout(POLL.timeout);
-    await page.goto(`${url.href}#/${view}`);
-    const details = () => page.getByRole('complementary', { name: 'Details' }).innerText();
-    return { page, details };
-  }
-
+describeInBrowser('the page of the inspector', (open) => {
   it('needs a separate click to confirm, and shows the messages and restarts that a kill has cost', async () => {
     const { system, url } = await inspected({ actions: true }, { nodes: 1, drainTimeout: 0 });
     const box = await system.spawn(Box, 0, { name: 'box', node: 'n1', shutdown: 0 });

@@ -1,7 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { startEntities } from 'troupe/entity';
+import * as raft from 'troupe/raft';
+import * as saga from 'troupe/saga';
 import { describe, expect, it } from 'vitest';
 import { inspected } from './fixtures/client.ts';
-import { Box, Player } from './fixtures/definitions.ts';
+import { Box, Note, Player, RaftStore, Trip } from './fixtures/definitions.ts';
 
 /** Returns each arrow of a diagram with the time of its send, as the page draws them. */
 async function arrowsOf(url: URL, id: string) {
@@ -56,6 +59,27 @@ describe('a recording', () => {
     const { id, title, incomplete } = await get('record').finally(() => clearInterval(timer));
     expect([title, incomplete]).toEqual(['An incomplete recording', ['main']]);
     expect((await arrowsOf(url, id)).html).toContain('<h1>An incomplete recording');
+  });
+
+  it("has none of the inspector's own polls", async () => {
+    const { system, get, url } = await inspected({}, { trace: true });
+    await raft.start(system, { machine: RaftStore, nodes: { a: 'main' }, storage: 'memory' });
+    await saga.start(system, { saga: Trip, node: 'main', storage: 'memory', env: { password: '' } });
+    await startEntities(system, { entities: [Note], storage: 'memory' });
+    const box = await system.spawn(Box, 0, { name: 'box' });
+    await get('overview');
+    let isRecording = true;
+    const polling = [['overview'], ['groups'], ['runs', { kind: 'saga', name: 'Trip' }]].map(async ([name, params]) => {
+      while (isRecording)
+        await get(name as string, params as never)
+          .then(() => box.tell.touch(''))
+          .then(() => sleep(50));
+    });
+    const { id } = await get('record', { lanes: 'actors', seconds: '2' }).finally(() => (isRecording = false));
+    await Promise.all(polling);
+    const { arrows } = await arrowsOf(url, id);
+    expect(arrows).toContain('main → main/box: tell touch');
+    expect(arrows.filter((arrow) => /Trip|EntityHost|status|list-problems/.test(`${arrow}`))).toEqual([]);
   });
 
   it('says that it shows only the end of heavy traffic', async () => {

@@ -12,6 +12,7 @@ import { withLeftovers } from '../leftovers.ts';
 import { inspected } from './fixtures/client.ts';
 import {
   Box,
+  BulkMails,
   Loan,
   Mails,
   Note,
@@ -299,6 +300,21 @@ describe('stored data', () => {
       { isPaused: false, counts: { ready: 0 } },
       [],
     ]);
+  });
+
+  it('lists the actor, the group and the queue with exactly the searched name first', async () => {
+    const { system, get } = await inspected({}, { nodes: 1, drainTimeout: 0 });
+    await system.spawn(Box, 0, { name: 'mail', node: 'n1' });
+    (await system.spawn(Box, 0, { name: 'mail-out', node: 'main', restart: 'permanent' })).tell.fail('once');
+    const firstActor = async (search: string) => (await get('actors', { search, sort: 'restarts' })).rows[0].name;
+    await vi.waitFor(async () => expect(await firstActor('mai')).toBe('mail-out'), 30_000);
+    expect(await firstActor('Mail ')).toBe('mail');
+    for (const name of ['all-logs', 'logs'])
+      await raft.start(system, { machine: RaftStore, name, nodes: { a: 'main' }, storage: 'memory' });
+    expect((await get('groups', { search: 'logs' })).groups).toMatchObject([{ name: 'logs' }, { name: 'all-logs' }]);
+    const queues = await queue.start(system, { queues: [BulkMails, Mails], storage: 'memory' });
+    for (const each of [BulkMails, Mails]) await queues.enqueue(each, '');
+    expect(await get('queues', { name: 'queues', search: 'mails' })).toMatchObject([{ name: 'Mails' }, {}]);
   });
 
   it('lists the dead letters of a queue, and requeues one', async () => {

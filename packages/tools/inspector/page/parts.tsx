@@ -1,10 +1,10 @@
 /** The components that several views use. Preact renders every string as text. */
 
 import { type ComponentChildren, createContext, type JSX } from 'preact';
-import { useContext, useEffect, useState } from 'preact/hooks';
+import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import { PAGE_SIZE, type Params, type ProcessOverview, type Shown } from '../src/answers.ts';
 import { type Polled, request } from './api.ts';
-import { linkWith, update } from './route.ts';
+import { linkWith, readRoute, update } from './route.ts';
 
 type Children = { readonly children?: ComponentChildren };
 
@@ -109,9 +109,19 @@ const FIRST_PAGE = { offset: undefined, after: undefined };
 
 export function Search({ label, params }: { label: string; params: Params }) {
   const [typed, setTyped] = useState<string>();
-  useEffect(() => setTyped(undefined), [params['search']]);
+  // The URL follows the box with a delay, in which typing continues. Only a link or the history may replace the text.
+  const inUrl = useRef(params['search']);
   useEffect(() => {
-    const timer = setTimeout(() => typed !== undefined && update({ ...FIRST_PAGE, search: typed || undefined }), 200);
+    const { search } = readRoute().params;
+    if (search !== inUrl.current) setTyped(undefined);
+    inUrl.current = search;
+  }, [params['search']]);
+  useEffect(() => {
+    if (typed === undefined) return;
+    const timer = setTimeout(() => {
+      inUrl.current = typed || undefined;
+      update({ ...FIRST_PAGE, search: inUrl.current });
+    }, 200);
     return () => clearTimeout(timer);
   }, [typed]);
   const value = typed ?? params['search'] ?? '';

@@ -129,6 +129,10 @@ export interface Member {
   readonly node?: string | undefined;
   readonly process?: string | undefined;
   readonly term?: number;
+  /** On PBFT, the number of member changes, if there was one. Terms are comparable only within one epoch. */
+  readonly epoch?: number | undefined;
+  /** A witness votes, but never leads. */
+  readonly isWitness?: true | undefined;
   /** The end of the log, and how much of it is committed. */
   readonly last?: number;
   readonly committed?: number;

@@ -6,6 +6,11 @@ import { causalOrder, STATUS_POLL } from '@troupe/actors/internal';
 /** More would make the diagram unreadable, and drawing it would block the main node. */
 const EVENTS_MAX = 1_500;
 
+/** The inspector's own actors. */
+const OWN_TYPES: readonly unknown[] = ['InspectorLoader', 'InspectorGateway'];
+/** The labels of the requests with which health checks poll a member. The application may run them too. */
+const POLL_LABELS: readonly unknown[] = [STATUS_POLL, 'list-problems'];
+
 export interface Capture extends SystemTrace {
   /** The number of events before the last `EVENTS_MAX`. */
   readonly omitted: number;
@@ -42,7 +47,8 @@ export class Collector {
 
   add(trace: SystemTrace): void {
     const fresh = this.#newIn(trace);
-    for (const id of pollsIn(trace.events)) this.#polls.add(id);
+    const polls = new Set(pollsIn(trace.events));
+    for (const { message } of polls) if (message !== undefined) this.#polls.add(message.id);
     // A reply names only one actor on each node, so the events of a message are selected together.
     for (const event of fresh) if (event.message && this.#isOfMatch(event)) this.#selected.add(event.message.id);
     const candidates = [...this.#undecided, ...fresh];
@@ -51,10 +57,19 @@ export class Collector {
       (message?.frame === 'reply' || message?.frame === 'failure') && !received.has(message.id);
     // The nodes are read one after another, so a send can appear one reading later than its receipt.
     this.#undecided = [...this.#undecided.filter(isReplyInFlight), ...fresh].filter((each) => !this.#isSelected(each));
-    this.#events = [...this.#events, ...candidates.filter((event) => this.#isSelected(event))].filter(
-      ({ message }) => message === undefined || !this.#polls.has(message.id),
+    this.#events = [...this.#events, ...candidates.filter((event) => this.#isSelected(event))].filter((event) =>
+      event.message === undefined ? !polls.has(event) : !this.#polls.has(event.message.id),
     );
-    this.#omitted += this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_MAX)).length;
+    if (this.#events.length > EVENTS_MAX) this.#shorten();
+  }
+
+  /** Keeps the latest events of all nodes. A send is dropped with its receipt, or it would look undelivered. */
+  #shorten(): void {
+    const { length } = this.#events.sort((a, b) => a.at - b.at);
+    const dropped = this.#events.splice(0, length - EVENTS_MAX);
+    const arrived = new Set(dropped.flatMap(({ kind, message }) => (kind === 'send' ? [] : (message?.id ?? []))));
+    this.#events = this.#events.filter(({ kind, message }) => kind !== 'send' || !arrived.has(message?.id as string));
+    this.#omitted += length - this.#events.length;
   }
 
   finish(): Capture {
@@ -63,9 +78,11 @@ export class Collector {
       events: events.sort((a, b) => a.lamport - b.lamport),
       isCut: false,
     }));
+    // An event has the start time of its batch, which can precede the send that it follows.
+    let at = -Infinity;
     return {
       lives: [...this.#lives.values()].map((life) => ({ ...life, dropped: 0 })),
-      events: causalOrder(histories),
+      events: causalOrder(histories, true).map((event) => ({ ...event, at: (at = Math.max(at, event.at)) })),
       omitted: this.#omitted,
       incomplete: [...this.#incomplete],
     };
@@ -86,7 +103,9 @@ export class Collector {
     return events.filter((event) => !isKnown(event));
   }
 
-  #isOfMatch({ kind, node, peer = node, actor, message }: TraceEvent): boolean {
+  #isOfMatch({ kind, node, peer = node, actor, message, text }: TraceEvent): boolean {
+    // The message that starts a node names no actor, and concerns all.
+    if (kind === 'start' || (message?.frame === 'control' && text === 'start')) return true;
     if (actor !== undefined && this.#matches(node, actor)) return true;
     return message?.target !== undefined && this.#matches(kind === 'send' ? peer : node, message.target);
   }
@@ -97,12 +116,15 @@ export class Collector {
   }
 }
 
-/** Yields the ids of the status requests to members, and of the replies that their handlers send. */
-function* pollsIn(events: readonly TraceEvent[]): Iterable<string> {
+/** Yields the events of the inspector's own actors, and of the handlers that answer a poll, with their replies. */
+function* pollsIn(events: readonly TraceEvent[]): Iterable<TraceEvent> {
   const polled = new Set<string>();
-  for (const { kind, node, label, message } of events) {
-    if (label === STATUS_POLL) polled.add(node);
-    else if (kind !== 'send') polled.delete(node);
-    if (message !== undefined && polled.has(node) && message.frame !== 'tell') yield message.id;
+  for (const event of events) {
+    const { kind, node, label, actor, message } = event;
+    if (POLL_LABELS.includes(label)) polled.add(node);
+    else if (kind !== 'send' && kind !== 'end') polled.delete(node);
+    const isOwn = OWN_TYPES.includes(actor?.type) || OWN_TYPES.includes(message?.target?.type);
+    if (isOwn || (polled.has(node) && message?.frame !== 'tell')) yield event;
+    if (kind === 'end') polled.delete(node);
   }
 }

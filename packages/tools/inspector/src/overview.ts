@@ -18,6 +18,7 @@ export class OverviewReader implements Disposable {
   readonly #incidents: Incident[] = [];
   /** For each node that has exited: how often, and how many queued messages its counters will never see handled. */
   readonly #exits = new Map<string, { readonly crashes: number; readonly lost: number }>();
+  #lastHealth: Awaited<ReturnType<System['health']>> | undefined;
 
   constructor(system: System, { state = false, actions = false }: AccessOptions) {
     this.#system = system;
@@ -25,7 +26,8 @@ export class OverviewReader implements Disposable {
     this.#unsubscribe = system.onEvent((event) => this.#note(event));
   }
 
-  async read(): Promise<ProcessOverview> {
+  /** @param isQuiet Repeats the last health report, because a new one would send messages to services. */
+  async read(isQuiet: boolean): Promise<ProcessOverview> {
     const system = this.#system;
     const at = system.kernel.host.clock.now();
     const counters = [...system.counters()];
@@ -39,11 +41,12 @@ export class OverviewReader implements Disposable {
       // The node's depth includes the health checks below. The shared one includes what earlier crashes have lost.
       return { ...known, restarts: counts.restarted, ...usage, depth: Math.min(depth, usage?.depth ?? depth) };
     };
-    const [nodes, { parts }, services] = await Promise.all([
+    const [nodes, health, services] = await Promise.all([
       Promise.all(counters.map(sample)),
-      system.health({ timeout: TIMEOUT }),
+      (isQuiet && this.#lastHealth) || system.health({ timeout: TIMEOUT }),
       system.services({ timeout: TIMEOUT }),
     ]);
+    const { parts } = (this.#lastHealth = health);
     const isListed = ({ name }: NodeSample): boolean =>
       parts.some((part) => part.type === 'node' && part.name === name);
     return {

@@ -32,9 +32,10 @@ import { CONSENSUS } from './node/protocols.ts';
 import type { AccessOptions, RedactSubject } from './options.ts';
 import { OverviewReader } from './overview.ts';
 import { integer, oneOf, required, route } from './params.ts';
+import { PollGate } from './poll-gate.ts';
 import { cleanText, PAYLOAD_VALUES_MAX, preview, shown } from './preview.ts';
 import { recordTrace } from './recording.ts';
-import { matcher } from './search.ts';
+import { exactActorMatcher, exactFirst, exactMatcher, matcher } from './search.ts';
 
 /** A request of the page. An action changes the system. */
 export interface Request {
@@ -49,6 +50,9 @@ type Route = (params: Params, from?: object) => unknown;
 
 const GROUPS_MAX = 12;
 
+/** The queries that send no message to an actor, or that pass the gate by themselves. */
+const UNGATED = ['overview', 'actors', 'children', 'actor', 'dead-letters', 'member', 'trace'];
+
 const SERVICE_ACTIONS = ['transfer', 'requeue', 'discard', 'cancel-message', 'pause', 'resume', 'purge', 'unschedule'];
 
 const memberKey = ({ protocol, name, id }: Params): string => JSON.stringify([protocol, name, id]);
@@ -59,13 +63,17 @@ export class ProcessSource implements AsyncDisposable {
   readonly #access: AccessOptions;
   readonly #overview: OverviewReader;
   readonly #aliases = new Aliases();
+  readonly #gate = new PollGate();
   /** Equal queries share one answer while it is being computed, so that further pages add little cost. */
   readonly #inFlight = new Map<string, Promise<Reply>>();
   /** The isolated members, each with the inspector whose end heals it. */
   readonly #isolations = new Map<string, Pick<Request, 'params' | 'from'>>();
 
   readonly #queries: Readonly<Record<string, Route>> = {
-    overview: () => this.#overview.read(),
+    overview: ({ quiet }) =>
+      quiet !== undefined || this.#gate.isClosed
+        ? this.#overview.read(true)
+        : this.#gate.poll(() => this.#overview.read(false)),
     actors: (params) => this.#actors(params),
     children: (params) => this.#children(params),
     actor: (params) => this.#actor(params),
@@ -97,7 +105,7 @@ export class ProcessSource implements AsyncDisposable {
       const rows = await this.#askService<ScheduleRow[]>('schedules', params);
       return rows.map((row) => ({ ...row, id: this.#aliases.of(row.id) }));
     },
-    trace: (params) => recordTrace(this.#system, params),
+    trace: (params) => this.#gate.record(this.#system.kernel, () => recordTrace(this.#system, params)),
   };
 
   readonly #actions: Readonly<Record<string, Route>> = {
@@ -126,9 +134,11 @@ export class ProcessSource implements AsyncDisposable {
     const clean = (_key: string, value: unknown): unknown => (typeof value === 'string' ? cleanText(value) : value);
     if (isAction) return toReply(() => this.#act(name, params, from), clean);
     const key = JSON.stringify([name, params]);
-    const reply =
-      this.#inFlight.get(key) ??
-      toReply(() => route(this.#queries, name)(params), clean).finally(() => this.#inFlight.delete(key));
+    const query = (): unknown => {
+      const answer = route(this.#queries, name);
+      return UNGATED.includes(name) ? answer(params) : this.#gate.poll(() => answer(params));
+    };
+    const reply = this.#inFlight.get(key) ?? toReply(query, clean).finally(() => this.#inFlight.delete(key));
     this.#inFlight.set(key, reply);
     return reply;
   }
@@ -193,7 +203,9 @@ export class ProcessSource implements AsyncDisposable {
     const lists = await Promise.all(
       nodes.map((node) => this.#ask<ActorList>(node, 'actors', params).catch(() => undefined)),
     );
-    const rows = lists.flatMap((list) => list?.rows ?? []).sort((a, b) => b[sort] - a[sort]);
+    const sorted = lists.flatMap((list) => list?.rows ?? []).sort((a, b) => b[sort] - a[sort]);
+    const isExact = exactActorMatcher(params);
+    const rows = exactFirst(sorted, (row) => isExact(row.node, row));
     return {
       rows: rows.slice(offset, offset + PAGE_SIZE),
       total: lists.reduce((sum, list) => sum + (list?.total ?? 0), 0),
@@ -263,7 +275,8 @@ export class ProcessSource implements AsyncDisposable {
       const isShown = (isDefined || CONSENSUS.includes(kind as never)) && matches(`${kind} ${name}`);
       return isShown ? { kind, name, node, protocol: isDefined ? DEFINED : kind } : [];
     });
-    const groups = await Promise.all(services.slice(0, GROUPS_MAX).map((service) => this.#group(service)));
+    const listed = exactFirst(services, exactMatcher(params)).slice(0, GROUPS_MAX);
+    const groups = await Promise.all(listed.map((service) => this.#group(service)));
     return { groups, total: services.length };
   }
 

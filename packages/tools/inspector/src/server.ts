@@ -52,6 +52,7 @@ export class InspectorServer {
   readonly #diagrams = new Map<string, string>();
   #page: Response | undefined;
   #inFlight = 0;
+  #recordings = 0;
 
   constructor(parts: ServerParts) {
     this.#parts = parts;
@@ -102,9 +103,11 @@ export class InspectorServer {
 
   async #overview(): Promise<Overview> {
     const { system, link, allowsActions } = this.#parts;
+    // The health checks of other processes also reach the members in the recorded one.
+    const params = this.#recordings > 0 ? { quiet: 'true' } : {};
     const read = async (name: string): Promise<Overview['processes'][number]> => {
       try {
-        const overview = await this.#ask<ProcessOverview>(name, 'overview', {});
+        const overview = await this.#ask<ProcessOverview>(name, 'overview', params);
         const { access, nodes, health, services, incidents } = overview;
         if (![nodes, health, services, incidents].every(Array.isArray)) throw new Error('Its answer is malformed.');
         return { name, overview: { ...overview, access: { ...access, actions: allowsActions && access.actions } } };
@@ -133,7 +136,8 @@ export class InspectorServer {
 
   async #record(process: string, params: Params): Promise<Recording> {
     const lanes = oneOf(params, 'lanes', ['nodes', 'actors']);
-    const capture = await this.#ask<Capture>(process, 'trace', params);
+    this.#recordings++;
+    const capture = await this.#ask<Capture>(process, 'trace', params).finally(() => this.#recordings--);
     const id = randomUUID();
     this.#diagrams.set(id, await drawCapture(capture, lanes));
     for (const old of [...this.#diagrams.keys()].slice(0, -DIAGRAMS_KEPT)) this.#diagrams.delete(old);

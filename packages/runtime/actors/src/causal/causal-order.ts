@@ -35,13 +35,21 @@ class Queue {
   }
 }
 
-/** Merges the histories of incarnations into causal order. */
-export function causalOrder(lives: readonly IncarnationEvents[]): TraceEvent[] {
+/**
+ * Merges the histories of incarnations into causal order.
+ *
+ * @param isExcerpt The histories all begin at the same time, so a send that they lack precedes all their events.
+ */
+export function causalOrder(lives: readonly IncarnationEvents[], isExcerpt = false): TraceEvent[] {
   const queues = lives.map((life) => new Queue(life));
   /** For each message whose send was recorded, whether the send has been merged yet. */
   const sent = new Map<string, boolean>();
   for (const { events } of lives)
-    for (const { kind, message } of events) if (kind === 'send' && message !== undefined) sent.set(message.id, false);
+    for (const { kind, message } of events) {
+      if (message === undefined) continue;
+      if (kind === 'send') sent.set(message.id, false);
+      else if (isExcerpt && !sent.has(message.id)) sent.set(message.id, true);
+    }
   const order: TraceEvent[] = [];
   for (let next = earliest(queues, sent); next !== undefined; next = earliest(queues, sent)) {
     const event = next.head as TraceEvent;

@@ -15,6 +15,9 @@ const SPACING_MIN = 96;
 const SPACING_MAX = 260;
 /** The width of one character in the label font. */
 export const CHARACTER = 7.3;
+/** The width of one character of a lane's name, and the least space between two names. */
+const NAME_CHARACTER = 9.6;
+const NAME_GAP = 12;
 /** The total padding around a label: after its dot and before the next lane. */
 const LABEL_GAPS = 22;
 /** The size of an arrow with a missing end, as fractions of the lane spacing and of the row height. */
@@ -35,13 +38,25 @@ export class Geometry {
   constructor(diagram: SpaceTime) {
     this.#diagram = diagram;
     const gaps = Math.max(0, diagram.lanes.length - 1);
-    this.spacing = Math.max(SPACING_MIN, Math.min(SPACING_MAX, Math.floor(LANES_WIDTH / Math.max(1, gaps))));
+    const forNames = Math.ceil(Math.max(0, ...diagram.lanes.map(({ length }) => length)) * NAME_CHARACTER) + NAME_GAP;
+    const wanted = Math.max(forNames, Math.floor(LANES_WIDTH / Math.max(1, gaps)));
+    this.spacing = Math.max(SPACING_MIN, Math.min(SPACING_MAX, wanted));
     this.width = GUTTER + 2 * SIDE + gaps * this.spacing;
     this.height = 2 * MARGIN + Math.max(0, diagram.rows - 1) * ROW_HEIGHT;
   }
 
   get left(): number {
     return GUTTER;
+  }
+
+  /** The width that the name of a lane may take. */
+  get nameWidth(): number {
+    return this.spacing - NAME_GAP;
+  }
+
+  /** How many characters fit in that width. */
+  get nameLength(): number {
+    return Math.floor(this.nameWidth / NAME_CHARACTER);
   }
 
   x(lane: number): number {

@@ -98,6 +98,37 @@ describe('liveStory', () => {
     expect(drawAsHtml(story)).toContain('2 lanes · 2 events · 1 message');
   });
 
+  describe('across the restart of a node', () => {
+    const send = (id: string): Partial<TraceEvent> => ({ peer: 'n2', text: 'add', message: { ...add, id } });
+    const trace = traceOf(
+      ['n1', 'n2'],
+      [
+        send('queued'),
+        { kind: 'receive', node: 'n2', peer: 'n1', message: { ...add, id: 'queued' } },
+        send('unread'),
+        { kind: 'crash', node: 'n2' },
+        send('postponed'),
+        { kind: 'start', node: 'n2', life: 2 },
+        { kind: 'receive', node: 'n2', life: 2, peer: 'n1', message: { id: 'postponed', frame: 'tell' } },
+        send('last'),
+      ],
+    );
+    const fatesIn = (html: string) => [...html.matchAll(/class="arrow (\S+)/g)].map(([, fate]) => fate);
+
+    it.each([
+      ['nodes', ['received', 'lost', 'received', 'in-flight']],
+      ['actors', ['lost', 'lost', 'received', 'in-flight']],
+    ] as const)('draws the fate of each message in the lanes of %s', (lanes, fates) => {
+      expect(fatesIn(drawAsHtml(liveStory(trace, { lanes })))).toEqual(fates);
+    });
+
+    it('does not call a message lost whose receipt may have been overwritten', () => {
+      const lives = trace.lives.map((life) => ({ ...life, dropped: life.node === 'n2' ? 9 : 0 }));
+      const events = trace.events.filter((_, index) => index !== 1 && index !== 2).slice(0, 2);
+      expect(fatesIn(drawAsHtml(liveStory({ lives, events })))).toEqual(['in-flight']);
+    });
+  });
+
   it('omits housekeeping messages by default', () => {
     const claim: Partial<TraceEvent> = {
       node: 'n1',

@@ -3,11 +3,13 @@
  *
  * A row is one uninterrupted piece of work on a node, such as receiving a message, running its handler and sending
  * messages. An event joins the previous row only if it follows immediately, so rows imply no ordering or
- * time that was not recorded. A message whose send or receipt is missing from the trace is drawn with an open end.
+ * time that was not recorded. A message whose send or receipt is missing from the trace is drawn with an open end, or as
+ * lost if a node's crash explains that.
  */
 import type { SystemTrace, TracedActor, TracedMessage, TraceEvent } from '@troupe/actors';
 import { type NodeId, nodeId } from '@troupe/protocol';
 import type { Draft, TracedEvent, TracedSend } from '../trace.ts';
+import { incarnationOf, LostMessages } from './lost-messages.ts';
 import type { Story } from './story.ts';
 
 /** Options for `liveStory`. */
@@ -70,6 +72,7 @@ class DiagramWriter {
   readonly #housekeeping: boolean;
   readonly #startedAt: number;
   readonly #leftOut: number;
+  readonly #lost: LostMessages;
   /** Send events, by message id. */
   readonly #sendings = new Map<string, TraceEvent>();
   /** The events at which arrows end in an actor's lane, by message id. */
@@ -83,6 +86,7 @@ class DiagramWriter {
 
   constructor({ events, lives }: SystemTrace, byActor: boolean, housekeeping: boolean) {
     this.#byActor = byActor;
+    this.#lost = new LostMessages({ events, lives });
     this.#housekeeping = housekeeping;
     this.#startedAt = events.reduce((least, { at }) => Math.min(least, at), Number.POSITIVE_INFINITY);
     this.#leftOut = lives.reduce((sum, { dropped }) => sum + dropped, 0);
@@ -93,7 +97,7 @@ class DiagramWriter {
   }
 
   take(event: TraceEvent): void {
-    const row = this.#rows.get(processOf(event));
+    const row = this.#rows.get(incarnationOf(event));
     switch (event.kind) {
       case 'start':
         return this.#start(event);
@@ -149,7 +153,8 @@ class DiagramWriter {
     if (!this.#byActor && peer === node) return;
     const to = this.#lane(this.#arrivals.get(message.id) ?? { node: peer, actor: message.target });
     const text = `${this.#labels.get(message.id) ?? wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
-    const sent: TracedSend = { id: this.#number(message.id), to, text, fate: 'sent' };
+    const isLost = !this.#arrivals.has(message.id) && this.#lost.has(event, this.#byActor);
+    const sent: TracedSend = { id: this.#number(message.id), to, text, fate: isLost ? 'lost' : 'sent' };
     const key = actorKey(event);
     const isOfThis = key === undefined ? row?.isAside === true : row?.actor === key;
     if (row !== undefined && !row.hasEnded && isOfThis && this.#canJoin(event, row)) row.draft.sent.push(sent);
@@ -222,7 +227,7 @@ class DiagramWriter {
     };
     this.events.push(draft);
     const row: Row = { draft, at: event.at, actor: undefined, message: undefined, isAside: false, hasEnded: false };
-    this.#rows.set(processOf(event), row);
+    this.#rows.set(incarnationOf(event), row);
     return row;
   }
 
@@ -259,10 +264,14 @@ class DiagramWriter {
   }
 }
 
-/** An actor's lane shows a tell or an ask when its handler starts, and any other message when it is received. */
-const isArrival = ({ kind, message }: TraceEvent): boolean =>
-  kind === (message?.frame === 'tell' || message?.frame === 'ask' ? 'begin' : 'receive');
-const processOf = ({ node, life }: TraceEvent): string => `${node}#${life}`;
+/**
+ * An actor's lane shows a tell or an ask when its handler starts, and any other message when it is received. A message
+ * whose actor is not running arrives at the node, which passes it on as a new message if it restarts the actor.
+ */
+function isArrival({ kind, message }: TraceEvent): boolean {
+  const isForHandler = message?.frame === 'tell' || message?.frame === 'ask';
+  return kind === 'receive' ? !isForHandler || message.target === undefined : kind === 'begin' && isForHandler;
+}
 const actorKey = ({ actor }: TraceEvent): string | undefined => (actor === undefined ? undefined : String(actor.id));
 const labelOf = (actor: TracedActor | undefined): string =>
   actor === undefined ? 'an actor' : (actor.name ?? `${actor.type}#${actor.id}`);

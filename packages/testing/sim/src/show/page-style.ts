@@ -59,7 +59,7 @@ main { display: grid; grid-template-columns: minmax(0, 1fr) 340px; border-top: 1
 .sheet { position: relative; margin: 0 auto; }
 @media screen and (min-width: 901px) { body { display: flex; flex-direction: column; height: 100vh; } main { flex: 1; grid-template-rows: minmax(0, 1fr); min-height: 320px; } }
 .names { position: sticky; top: 0; z-index: 2; height: 38px; background: color-mix(in srgb, var(--ground) 88%, transparent); backdrop-filter: blur(4px); border-bottom: 1px solid var(--faint); }
-.names span { position: absolute; top: 8px; transform: translateX(-50%); max-width: 140px; overflow: hidden; text-overflow: ellipsis; white-space: nowrap; font-weight: 700; color: var(--lane); }
+.names span { position: absolute; top: 8px; transform: translateX(-50%); overflow: hidden; text-overflow: ellipsis; white-space: nowrap; font-weight: 700; color: var(--lane); }
 .names .unit { left: 50px; transform: translateX(-100%); font-weight: 400; color: var(--soft); }
 aside { overflow-y: auto; padding: 18px 22px; border-left: 1px solid var(--faint); background: var(--raised); }
 aside h2 { margin: 0 0 2px; font-size: 16px; overflow-wrap: anywhere; }

@@ -137,7 +137,7 @@ function namesOf(diagram: SpaceTime): string {
   return diagram.lanes
     .map((name, lane) => {
       const text = escapeMarkup(name);
-      return `<span class="l${lane % LANE_COLOURS_COUNT}" style="left: ${at.x(lane)}px" title="${text}">${text}</span>`;
+      return `<span class="l${lane % LANE_COLOURS_COUNT}" style="left: ${at.x(lane)}px; max-width: ${at.nameWidth}px" title="${text}">${text}</span>`;
     })
     .join('');
 }

@@ -87,7 +87,7 @@ class SvgDrawing {
         from = end;
       }
       if (from < bottom) parts.push(line(from, bottom, 'lane'));
-      const label = `<text class="name l${lane % LANE_COLOURS_COUNT}" x="${x}" y="-12">${escapeMarkup(name)}</text>`;
+      const label = `<text class="name l${lane % LANE_COLOURS_COUNT}" x="${x}" y="-12">${escapeMarkup(cut(name, this.#at.nameLength))}</text>`;
       return parts.join('') + (isNamed ? label : '');
     });
   }

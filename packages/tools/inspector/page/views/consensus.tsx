@@ -1,54 +1,33 @@
 /** The groups of all protocols. The page remembers each member's recent roles, so that an election stays visible. */
 
-import type { ComponentChildren } from 'preact';
-import { useMemo } from 'preact/hooks';
-import type { Group, Groups, Member } from '../../src/answers.ts';
+import { type ComponentChildren, createContext } from 'preact';
+import { useContext, useMemo, useRef } from 'preact/hooks';
+import type { Group, Groups, Member, Overview } from '../../src/answers.ts';
+import { type Term, Timeline, WINDOW } from '../../src/timeline.ts';
 import { usePoll } from '../api.ts';
 import { clock, count } from '../format.ts';
 import { Action, Badge, Card, Empty, Loaded, Notice, Search, toneOf, Values } from '../parts.tsx';
 import type { ViewProps } from '../view.tsx';
 
-const WINDOW = 30_000;
 const TERMS: Readonly<Record<string, readonly [protocol: string, term: string, progress: string]>> = {
   raft: ['Raft', 'Term', 'Committed'],
   paxos: ['Paxos', 'Ballot', 'Chosen'],
   pbft: ['PBFT', 'View', 'Executed'],
 };
 
-const isLeader = ({ role }: Member): boolean => role === 'leader' || role === 'primary';
+const Processes = createContext<Overview['processes']>([]);
 
-class Timeline {
-  /** For each member, the times at which its role changed. */
-  readonly roles = new Map<string, { readonly at: number; readonly role: string }[]>();
-  elections: { readonly at: number; readonly leader: string; readonly term: number }[] = [];
-  leader: Member | undefined;
-
-  add({ members }: Group, at: number): void {
-    for (const { id, role } of members) {
-      const changes = this.roles.get(id) ?? [];
-      if (changes.at(-1)?.role !== role) changes.push({ at, role });
-      while ((changes[1]?.at ?? at) < at - WINDOW) changes.shift();
-      this.roles.set(id, changes);
-    }
-    // A former leader may not know yet that it has been replaced.
-    const term = Math.max(...members.map((member) => member.term ?? 0));
-    // A term falls only if the group was started again without its data.
-    if (members.every((member) => member.term !== undefined))
-      this.elections = this.elections.filter((each) => each.term <= term);
-    this.leader = members.find((member) => isLeader(member) && member.term === term) ?? members.find(isLeader);
-    const { id, term: elected = 0 } = this.leader ?? {};
-    if (id !== undefined && elected > (this.elections[0]?.term ?? -1))
-      this.elections = [{ at, leader: id, term: elected }, ...this.elections.slice(0, 3)];
-  }
-}
-
-export function ConsensusView({ params }: ViewProps) {
+export function ConsensusView({ params, overview }: ViewProps) {
   const { search } = params;
+  const polled = usePoll<Groups>('groups', { search }, 250, 0);
+  // The box stays once it is shown. Otherwise it would vanish when its text is deleted.
+  const hasSearch = useRef(false);
+  hasSearch.current ||= search !== undefined || (polled.data?.total ?? 0) > 4;
   return (
-    <Loaded of={usePoll<Groups>('groups', { search }, 250, 0)}>
+    <Loaded of={polled}>
       {({ groups, total }) => (
-        <>
-          {(total > 4 || search !== undefined) && (
+        <Processes.Provider value={overview.processes}>
+          {hasSearch.current && (
             <div class="toolbar">
               <Search label="Search groups" params={params} />
             </div>
@@ -67,7 +46,7 @@ export function ConsensusView({ params }: ViewProps) {
             return <View key={`${group.kind} ${group.name}`} group={group} />;
           })}
           {total > groups.length && <p class="hint">{count(total - groups.length)} more groups. Search to find one.</p>}
-        </>
+        </Processes.Provider>
       )}
     </Loaded>
   );
@@ -103,6 +82,7 @@ function MemberItem({ group, member, children }: { group: Group; member: Member;
       <header>
         <b>{id}</b>
         {detail?.isIsolated && <Badge status="isolated" />}
+        {member.isWitness && <Badge status="witness" />}
         <Badge status={role} />
       </header>
       {children}
@@ -123,7 +103,9 @@ function GroupCard({ group }: { group: Group }) {
       {group.name} <small>{protocol}</small>
     </>
   );
-  const summary = leader ? `${leader.id} leads in ${term.toLowerCase()} ${leader.term}` : <Badge status="no-leader" />;
+  const termOf = ({ term: number, epoch }: Term): string =>
+    `${term.toLowerCase()} ${number}${epoch === undefined ? '' : ` of epoch ${epoch}`}`;
+  const summary = leader ? `${leader.id} leads in ${termOf(leader)}` : <Badge status="no-leader" />;
   return (
     <Card title={title} aside={summary} label={`${protocol} ${group.name}`}>
       {group.error !== undefined && <Notice>{group.error}</Notice>}
@@ -131,13 +113,23 @@ function GroupCard({ group }: { group: Group }) {
         {group.members.map((member) => (
           <MemberItem key={member.id} group={group} member={member}>
             <dl>
-              <dt>{term}</dt>
-              <dd>{count(member.term)}</dd>
-              <dt>{progress}</dt>
-              <dd>
-                {count(member.committed)}
-                {(member.committed ?? end) < end - 1 && <small> {count(end - (member.committed ?? 0))} behind</small>}
-              </dd>
+              {member.epoch !== undefined && (
+                <div>
+                  <dt>Epoch</dt>
+                  <dd>{count(member.epoch)}</dd>
+                </div>
+              )}
+              <div>
+                <dt>{term}</dt>
+                <dd>{count(member.term)}</dd>
+              </div>
+              <div>
+                <dt>{progress}</dt>
+                <dd>
+                  {count(member.committed)}
+                  {(member.committed ?? end) < end - 1 && <small> {count(end - (member.committed ?? 0))} behind</small>}
+                </dd>
+              </div>
             </dl>
             <div class="bar">
               <i class="faint" style={{ width: `${(100 * (member.last ?? 0)) / end}%` }} />
@@ -149,9 +141,9 @@ function GroupCard({ group }: { group: Group }) {
       <Roles timeline={timeline} members={group.members} />
       {elections.length > 1 && (
         <ol class="elections" aria-label="Elections">
-          {elections.map(({ at, leader: id, term: number }) => (
-            <li key={number}>
-              <time>{clock(at)}</time> {id} leads in {term.toLowerCase()} {number}
+          {elections.map((election) => (
+            <li key={termOf(election)}>
+              <time>{clock(election.at)}</time> {election.id} leads in {termOf(election)}
             </li>
           ))}
         </ol>
@@ -161,26 +153,35 @@ function GroupCard({ group }: { group: Group }) {
 }
 
 function MemberActions({ group: { kind, protocol, name, node: owner }, member }: { group: Group; member: Member }) {
-  const { id, role, node, process, detail } = member;
+  const { id, role, node, process, detail, isWitness } = member;
+  // These actions go to the member's own process, which may not be the selected one.
+  const own = useContext(Processes).find((each) => each.name === process);
+  const access = process === undefined ? {} : { isAllowed: own?.overview?.access.actions === true };
   const target = { protocol, name, id, ...(process && { process }) };
   return (
     <footer>
       {node !== undefined && node !== 'main' && role !== 'unreachable' && (
-        <Action name="kill" params={{ node, ...(process && { process }) }} done={`Killed ${node}.`} isDestructive>
+        <Action
+          name="kill"
+          params={{ node, ...(process && { process }) }}
+          done={`Killed ${node}.`}
+          isDestructive
+          {...access}
+        >
           Kill {node}
         </Action>
       )}
       {detail?.isIsolated === false && (
-        <Action name="isolate" params={target} done={`Isolated ${id}.`} isDestructive>
+        <Action name="isolate" params={target} done={`Isolated ${id}.`} isDestructive {...access}>
           Isolate
         </Action>
       )}
       {detail?.isIsolated && (
-        <Action name="heal" params={target} done={`Healed ${id}.`}>
+        <Action name="heal" params={target} done={`Healed ${id}.`} {...access}>
           Heal
         </Action>
       )}
-      {kind === 'raft' && role === 'follower' && !detail?.isIsolated && (
+      {kind === 'raft' && role === 'follower' && !isWitness && !detail?.isIsolated && (
         <Action name="transfer" params={{ kind, name, node: owner, to: id }} done={`${id} is the leader.`}>
           Make leader
         </Action>

@@ -5,7 +5,7 @@ import { type ActorDetail, type ActorList, type ActorRow, type Children, PAGE_SI
 import { RequestError } from '../errors.ts';
 import { integer, oneOf, required } from '../params.ts';
 import { shown } from '../preview.ts';
-import { actorMatcher } from '../search.ts';
+import { actorMatcher, exactActorMatcher } from '../search.ts';
 import { Activity } from './activity.ts';
 
 export const SORTS = ['rate', 'depth', 'restarts'] as const;
@@ -70,14 +70,16 @@ export async function listActors(kernel: BareKernel, params: Params): Promise<Om
   }[oneOf(params, 'sort', SORTS)];
   const count = integer(params, 'offset', 0, OFFSET_MAX) + PAGE_SIZE;
   const matches = params['search'] === undefined ? undefined : actorMatcher(params);
+  const isExact = exactActorMatcher(params);
   await activity.measure();
   const best: { cell: Cell; score: number }[] = [];
   const trim = (): number => best.sort((a, b) => b.score - a.score).splice(count)[0]?.score ?? -1;
   let [total, threshold] = [0, -1];
   await scan(kernel, (cell) => {
-    if (matches?.(kernel.name, { type: cell.type.name, name: cell.ref.name, id: idOf(cell) }) === false) return;
+    const actor = { type: cell.type.name, name: cell.ref.name, id: idOf(cell) };
+    if (matches?.(kernel.name, actor) === false) return;
     total++;
-    const score = scoreOf(cell);
+    const score = matches !== undefined && isExact(kernel.name, actor) ? Number.MAX_VALUE : scoreOf(cell);
     if (score > threshold && best.push({ cell, score }) > 2 * count) threshold = trim();
   });
   trim();

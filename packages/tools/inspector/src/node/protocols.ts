@@ -29,6 +29,7 @@ const MEMBER_OF = {
   raft: (status: RaftStatus): Omit<Member, 'id'> => ({
     role: status.role,
     term: status.term,
+    isWitness: status.configuration.witnesses.includes(status.self) || undefined,
     last: status.lastLogIndex,
     committed: status.commitIndex,
     problem: status.diskFailure ?? (status.isRestoring ? 'It is restoring a snapshot.' : undefined),
@@ -40,8 +41,9 @@ const MEMBER_OF = {
     committed: chosen,
     problem: diskFailure ?? undefined,
   }),
-  pbft: ({ mode, self, primary, view, lastExecuted, equivocators }: PbftStatus): Omit<Member, 'id'> => ({
+  pbft: ({ mode, self, primary, epoch, view, lastExecuted, equivocators }: PbftStatus): Omit<Member, 'id'> => ({
     role: mode !== 'normal' ? mode : self === primary ? 'primary' : 'backup',
+    epoch,
     term: view,
     last: lastExecuted,
     committed: lastExecuted,

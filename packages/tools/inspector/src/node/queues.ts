@@ -14,7 +14,7 @@ import {
 import { RequestError } from '../errors.ts';
 import { integer, oneOf, required } from '../params.ts';
 import { PAYLOAD_VALUES_MAX, shown } from '../preview.ts';
-import { matcher } from '../search.ts';
+import { exactFirst, exactMatcher, matcher } from '../search.ts';
 import { handleOf, LIMITS } from './services.ts';
 
 const queuesOf = (kernel: BareKernel, params: Params): Queues => handleOf(kernel, params, ['queue']);
@@ -22,7 +22,7 @@ const queuesOf = (kernel: BareKernel, params: Params): Queues => handleOf(kernel
 export async function listQueues(kernel: BareKernel, params: Params): Promise<QueueRow[]> {
   const matches = matcher(params);
   const queues = (await queuesOf(kernel, params).list(LIMITS)).filter(({ name }) => matches(name));
-  return queues
+  return exactFirst(queues, exactMatcher(params))
     .slice(0, PAGE_SIZE)
     .map(({ name, ready, blocked, active, delayed, dead, completed, isPaused = false }) => ({
       name,
