@@ -1,8 +1,7 @@
 /**
  * Decides when the index of runs by status is complete. Each save of a run updates the index, but release 0.2 does not.
  * On a store that it can open, the first use therefore starts a pass over the records, and lists read all records until
- * that has finished. A use repeats the pass once a day, which repairs the index after a rollback. A start with a lower
- * retention also makes a pass, which applies it to the runs that have ended.
+ * that has finished. A start with a lower retention also makes a pass, which applies it to the runs that have ended.
  */
 
 import type { BareKernel } from '@troupe/actors/host';
@@ -11,8 +10,6 @@ import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
 import { readStates } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { type RunState, runRef, typeOf } from './run-state.ts';
-
-const REPAIR_PERIOD = 24 * 3_600_000;
 
 interface IndexProtocol {
   isComplete(none: undefined): boolean;
@@ -29,8 +26,7 @@ export const StatusIndex: EntityDefinition<IndexProtocol> = defineEntityIn('work
   on: {
     isComplete(state, _none: undefined, ctx): boolean {
       const { repairedAt } = state;
-      const isDue = repairedAt === undefined || Math.abs(ctx.now() - repairedAt) > REPAIR_PERIOD;
-      if (isDue && !ctx.hasBackground('repair'))
+      if (repairedAt === undefined && !ctx.hasBackground('repair'))
         ctx.background('repair', (task) => repair(kernelOf(task), task.key, () => task.signal.aborted));
       return repairedAt !== undefined;
     },
