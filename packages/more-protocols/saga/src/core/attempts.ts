@@ -69,6 +69,10 @@ export function onOutcome(turn: Turn, ticket: number, outcome: AttemptOutcome): 
     return out.ignore('the outcome of an abandoned attempt');
   const { id, step, kind: phase, since } = activity;
   const run = state.runs.get(id) as SagaRun;
+  if (activity.isCancelled) {
+    endActivity(turn, run, step);
+    return write(turn, run, run.latest);
+  }
   // A shutdown may itself cause a failure. While a drain still waits for queued messages, the participants are running,
   // so their rejections count.
   if (

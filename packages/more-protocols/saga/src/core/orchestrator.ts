@@ -139,16 +139,19 @@ function mayHaveForgotten({ options, finished, runs }: OrchestratorState, time: 
   return finished.size >= options.finishedMax && (runs.get(oldest as string) as SagaRun).latest.updatedAt >= time;
 }
 
-/** Gives up the actions in flight, as their timeouts would, so that even one that never ends can be cancelled. */
+/** Aborts the actions in flight. A compensation must not overtake them, so it waits for their ends or their timeouts. */
 function onCancel(turn: Turn, request: RequestId | null, run: SagaRun): void {
   const { state, out } = turn;
   const { latest } = run;
   const hasAction = latest.steps.some(({ status }) => status === 'running');
   if (hasAction || (latest.failure === null && latest.status !== 'completed')) {
+    const mayCompensate = latest.steps.some(({ hasCompensation, status }) => hasCompensation && status !== 'pending');
     run.tickets.forEach((token, step) => {
-      if (activityOf(state, run, step)?.kind !== 'action') return;
+      const activity = activityOf(state, run, step);
+      if (activity?.kind !== 'action') return;
       out.request({ kind: 'abort', token: token as number, reason: 'cancel' });
-      endActivity(turn, run, step);
+      if (mayCompensate) activity.isCancelled = true;
+      else endActivity(turn, run, step);
     });
     write(turn, run, afterCancel(latest), [], request);
   } else if (latest === run.stored) out.reply(request, cancelReply(latest));

@@ -77,7 +77,7 @@ export interface Invocation {
   readonly attempt: number;
 }
 
-/** Asks the host to abort the invocation with this token. Its outcome will be ignored. */
+/** Asks the host to abort the invocation with this token. Only after `cancel` must the host still report its end. */
 export type Abort = { readonly kind: 'abort'; readonly token: number } & (
   | { readonly reason: 'timeout' | 'cancel' }
   /** The saga with this id makes no more progress under this orchestrator. */
@@ -98,6 +98,8 @@ export interface Activity {
   readonly since: number;
   /** Whether its timer is the timeout. Earlier timers store the attempt's progress. */
   isLastTimer: boolean;
+  /** Set for an action that `cancel` has aborted. Only its end matters, and not its outcome. */
+  isCancelled?: true;
 }
 
 /** A saga in the orchestrator's memory. */

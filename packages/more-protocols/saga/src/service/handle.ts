@@ -137,7 +137,7 @@ export class SagaHandle<Data, Results> extends ReplicatedHandle<ReadonlyMap<stri
   }
 
   /**
-   * Cancels a saga: aborts its actions in flight, and compensates every step that may have taken effect. Resolves once
+   * Cancels a saga: aborts its actions in flight, waits for their ends or timeouts, and then compensates. Resolves once
    * that is in the log, after which the saga cannot complete. Use `wait` for the outcome. Repeating the call is harmless.
    *
    * @throws (rejects) TROUPE_SAGA_COMPLETED if it is too late, TROUPE_SAGA_NOT_FOUND, TROUPE_SAGA_DEFINITION_CHANGED

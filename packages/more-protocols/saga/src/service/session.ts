@@ -218,7 +218,7 @@ export class Session {
     const { host, options, surroundings, unwritten, flushMailbox, onInterrupted } = this.#setup;
     if (request.kind === 'abort') {
       const attempt = this.#attempts.get(request.token);
-      this.#attempts.delete(request.token);
+      if (request.reason !== 'cancel') this.#attempts.delete(request.token);
       attempt?.abort(abortError(request.reason));
       if (request.reason === 'shutdown' && this.state.shutdown !== 'stopped')
         host.soon(() => onInterrupted(request.id));
