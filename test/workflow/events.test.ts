@@ -1,10 +1,10 @@
 import type { Flow } from 'troupe/workflow';
 import { expect, it } from 'vitest';
-import { define, never, setUp } from './fixtures/kit.ts';
+import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
 const HOUR = 3_600_000;
 
-it('parks a loop whose wait in an async function would take an event, and keeps that event', async () => {
+it('parks a loop whose wait in an async function would take an event, and keeps that event, under the stored rules of 0.4', async () => {
   const polling = (reusesWait: boolean) =>
     define(async (flow) => {
       const approval = async () => await flow.waitFor('e');
@@ -12,7 +12,7 @@ it('parks a loop whose wait in an async function would take an event, and keeps 
       while (!(await Promise.race([wait, flow.sleep(HOUR)]))) if (!reusesWait) wait = approval();
       return await wait;
     });
-  const kit = await setUp(polling(false));
+  const kit = await setUpUnder('0.4', polling(false));
   await kit.begin();
   await kit.system.advance(HOUR);
   await kit.workflows.send('W', 'r', 'e', 'ann');

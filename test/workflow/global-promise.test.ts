@@ -37,7 +37,7 @@ describe.each(['race', 'any'] as const)('Promise.%s', (name) => {
       define(async (flow) => {
         const found = methods[name];
         methods[name] = replacement ??= (members) => found.call(Promise, members);
-        return await methods[name]([flow.waitFor('never'), flow.sleep(1).then(() => 'slept')]);
+        return await methods[name]([flow.sleep(60_000), flow.sleep(1).then(() => 'slept')]);
       }),
     );
     await kit.begin();

@@ -141,7 +141,7 @@ describe('a wide or large run', { timeout: 60_000 }, () => {
     const kit = await setUp(define((flow) => Promise.all(Array.from({ length: 1_100 }, (_, at) => step(flow, at)))));
     await kit.begin();
     await kit.workflows.cancel('W', 'r');
-    expect([await kit.result(), undone]).toMatchObject([{ code: 'TROUPE_WORKFLOW_CANCELLED' }, 256]);
+    expect([await kit.result(30_000), undone]).toMatchObject([{ code: 'TROUPE_WORKFLOW_CANCELLED' }, 256]);
   });
 
   it('stores results and outputs of 4 MiB, also those of children', async () => {

@@ -76,7 +76,7 @@ it('parks a function that continues between turns, and resumes it after a fix', 
     define(async (flow) => {
       const cancelled = flow.waitFor('cancel');
       await foreign;
-      return Promise.race([cancelled, flow.sleep(HOUR).then(() => 'shipped')]);
+      return flow.race([cancelled, flow.sleep(HOUR).then(() => 'shipped')]);
     });
   const { promise, resolve } = Promise.withResolvers<void>();
   const kit = await setUp(using(promise));

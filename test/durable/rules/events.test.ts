@@ -1,4 +1,5 @@
 /** An event is consumed only by a wait whose result the workflow uses, and the loser of `flow.race` begins nothing more. */
+import { CURRENT_RULES, WorkflowNode } from '@troupe/workflow/internal';
 import * as fc from 'fast-check';
 import { defineWorkflow, type Flow } from 'troupe/workflow';
 import { expect, it } from 'vitest';
@@ -6,6 +7,7 @@ import { repetitions } from '../../repetitions.ts';
 import { briefIncident, HOUR, MINUTE, openApplication } from './incidents.fixture.ts';
 
 const DUPLICATE = 'TROUPE_WORKFLOW_WAIT_DUPLICATE';
+const RULES_OF_0_8 = { ...CURRENT_RULES, racesNoWaits: false, awaitsSteps: false };
 type Form = (flow: Flow, ship: (event: unknown) => Promise<unknown>) => Promise<unknown>;
 const wait = async (flow: Flow): Promise<unknown> => await flow.waitFor('e');
 const nap = async (flow: Flow): Promise<void> => await flow.sleep(HOUR);
@@ -45,10 +47,12 @@ const round = fc.record({
 });
 type Round = typeof round extends fc.Arbitrary<infer T> ? T : never;
 
-/** Each round takes the oldest event. A loser that could take the next event parks the run at the next wait. */
-function model(rounds: readonly Round[]): { outcome: unknown; shipped: unknown[] } {
+/** Each round takes the oldest event. `Promise.race` parks a new run, and a stored one if its loser could take the next event. */
+function model(rounds: readonly Round[], isStored: boolean): { outcome: unknown; shipped: unknown[] } {
   const [unread, results, shipped]: [string[], unknown[], unknown[]] = [[], [], []];
   for (const [index, { form, events }] of rounds.entries()) {
+    if (!isStored && !['timeout', 'flow.race', 'chain'].includes(form))
+      return { outcome: 'TROUPE_WORKFLOW_RACE_INVALID', shipped };
     unread.push(...namesOf(index, 0, events[0]));
     const event = unread.shift();
     unread.push(...namesOf(index, 1, events[1]));
@@ -63,10 +67,11 @@ function model(rounds: readonly Round[]): { outcome: unknown; shipped: unknown[]
 const namesOf = (round: number, half: number, length: number): string[] =>
   Array.from({ length }, (_, index) => `${round}.${half}.${index}`);
 
-it('gives each event to the next round, or parks the run', async () => {
+it.each([false, true])('gives each event to the next round, or parks the run; begun by 0.8: %s', async (isStored) => {
   const property = fc.property(fc.array(round, { minLength: 2, maxLength: 4 }), async (rounds) => {
     shipped.clear();
     await using kit = await openApplication({ workflows: [Rounds] });
+    if (isStored) kit.system.kernel.use(WorkflowNode).rulesForNewRun = RULES_OF_0_8;
     await kit.app.workflows.begin(
       Rounds,
       rounds.map(({ form }) => form),
@@ -83,7 +88,7 @@ it('gives each event to the next round, or parks the run', async () => {
       }
     await kit.system.advance(HOUR);
     const { output, error } = (await kit.app.workflows.get(Rounds, 'r')) ?? {};
-    expect({ outcome: output ?? error?.code, shipped: [...shipped] }).toEqual(model(rounds));
+    expect({ outcome: output ?? error?.code, shipped: [...shipped] }).toEqual(model(rounds, isStored));
   });
   await fc.assert(property, { numRuns: repetitions(160) });
 });
@@ -167,9 +172,10 @@ it.each<[string, unknown, (flow: Flow) => Promise<unknown>]>([
       return await flow.continueAsNew();
     },
   ],
-])('an async function that has lost a Promise.race and %s gives %j', async (_what, outcome, body) => {
+])('in a run of 0.8, an async function that has lost a Promise.race and %s gives %j', async (_what, outcome, body) => {
   const Raced = defineWorkflow(import.meta, 'Raced', body);
   await using kit = await openApplication({ workflows: [Raced] });
+  kit.system.kernel.use(WorkflowNode).rulesForNewRun = RULES_OF_0_8;
   await kit.app.workflows.begin('Raced', undefined, { id: 'r' });
   for (const event of [1, 2]) {
     await kit.system.advance(0.7 * HOUR);
@@ -179,4 +185,55 @@ it.each<[string, unknown, (flow: Flow) => Promise<unknown>]>([
   await kit.system.advance(3 * HOUR);
   const { output, error } = (await kit.app.workflows.get(Raced, 'r')) ?? {};
   expect(output ?? error?.code).toEqual(outcome);
+});
+
+const slowly = async (flow: Flow, name: string, hours: number): Promise<string> => {
+  await flow.sleep(hours * HOUR);
+  return await flow.step(name, () => name);
+};
+
+it.each<[string, unknown, (flow: Flow) => Promise<unknown>]>([
+  [
+    'a wait after a race of async functions',
+    ['a', 1, 2],
+    async (flow) => [
+      await Promise.any([slowly(flow, 'a', 1), slowly(flow, 'b', 9)]),
+      await wait(flow),
+      await wait(flow),
+    ],
+  ],
+  [
+    'a wait beside a race of steps and sleeps',
+    [1, 'late'],
+    (flow) => Promise.all([wait(flow), Promise.race([flow.sleep(9 * HOUR), flow.sleep(HOUR).then(() => 'late')])]),
+  ],
+  [
+    'a wait that the loser begins later',
+    expect.stringContaining('Use flow.race'),
+    async (flow) => {
+      await Promise.race([slowly(flow, 'a', 0.5).then(() => wait(flow)), flow.sleep(1)]);
+      await nap(flow);
+    },
+  ],
+  [
+    'a wait that already has its event',
+    expect.stringContaining('Use flow.race'),
+    async (flow) => {
+      const members = [flow.sleep(1), flow.waitFor('e')];
+      await nap(flow);
+      await Promise.race(members);
+    },
+  ],
+])('in a new run, %s gives %j', async (_what, outcome, body) => {
+  const Raced = defineWorkflow(import.meta, 'Raced', body);
+  await using kit = await openApplication({ workflows: [Raced] });
+  await kit.app.workflows.begin('Raced', undefined, { id: 'r' });
+  for (const event of [1, 2]) {
+    await kit.system.advance(0.7 * HOUR);
+    await kit.settle(kit.app.workflows.send(Raced, 'r', 'e', event));
+    await kit.suffer('stop');
+  }
+  await kit.system.advance(3 * HOUR);
+  const { output, error } = (await kit.app.workflows.get(Raced, 'r')) ?? {};
+  expect(output ?? error?.message).toEqual(outcome);
 });

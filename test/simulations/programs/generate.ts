@@ -61,7 +61,8 @@ export class ProgramGenerator {
     if (kind === 'random') return { kind };
     if (kind === 'all' || kind === 'sequence')
       return { kind, parts: this.#several(() => this.#operation(id, depth + 1)) };
-    return { kind, parts: this.#several(() => this.#leaf(id, depth)) };
+    const parts = this.#several(() => this.#leaf(id, depth));
+    return { kind: parts.some((part) => part.kind === 'wait') ? 'flow.race' : kind, parts };
   }
 
   #leaf(id: string, depth: number): Leaf {

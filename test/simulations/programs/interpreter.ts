@@ -87,9 +87,15 @@ class Execution {
     this.#flow.setProgress(this.trace);
   }
 
-  async #watch(leaf: Leaf): Promise<string> {
+  /** It returns a promise of `flow`, so that a race of them allows a wait beside it. */
+  #watch(leaf: Leaf): Promise<string> {
     const before = this.#flow.now();
-    const text = await this.#begin(leaf).then(valueText, errorText);
+    return this.#begin(leaf)
+      .then(valueText, errorText)
+      .then((text) => this.#onEnd(leaf, before, text));
+  }
+
+  #onEnd(leaf: Leaf, before: number, text: string): string {
     observer().expect(leaf.name, text, outcomesOf(leaf));
     const hasTimedOut = leaf.kind === 'sleep' || (leaf.kind === 'wait' && text !== leaf.name);
     if (hasTimedOut && this.#flow.now() < before + leaf.ticks) observer().problems.push(`${leaf.name} ends early`);

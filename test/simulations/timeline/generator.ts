@@ -172,7 +172,9 @@ export class Generator {
     const drawn = [...run.several(3, () => 0), 0].flatMap(() => left.splice(run.choose('member', left.length || 1), 1));
     if (run.oneIn(12, 'observer')) return { kind: 'observe', variable: drawn[0]?.variable as string };
     const others: Join['by'][] = this.theme === 'races' ? ['flow.race'] : ['await', 'all', 'all', 'allSettled'];
-    const by = run.pick('join', ['await', 'flow.race', 'flow.race', 'race', 'race', 'any', ...others]);
+    const picked = run.pick('join', ['await', 'flow.race', 'flow.race', 'race', 'race', 'any', ...others]);
+    const parks = (picked === 'race' || picked === 'any') && drawn.some(({ kind }) => kind === 'wait');
+    const by = parks && !run.oneIn(8, 'wait in a native race') ? 'flow.race' : picked;
     const members = drawn.slice(0, by === 'await' ? 1 : undefined).map(({ variable }) => ({
       variable,
       callback: run.oneIn(this.theme === 'races' ? 3 : 4, 'has callback') ? run.pick('callback', CALLBACKS) : undefined,

@@ -7,8 +7,6 @@ import { insist, operate, type World } from './client.ts';
 interface Input {
   readonly numbers: readonly number[];
   readonly usesFlowRace: boolean;
-  /** Under the current rules, only `flow.race` can withdraw a wait with a callback. */
-  readonly hasCallback: boolean;
 }
 
 const BURSTS = 3;
@@ -22,7 +20,7 @@ export const Tally: Workflow<Input, number[]> = defineWorkflow(import.meta, 'Tal
       return await flow.continueAsNew({ ...input, numbers });
     const members = [
       flow.waitFor<number>('even'),
-      input.hasCallback ? flow.waitFor<number>('odd').then(Number) : flow.waitFor<number>('odd'),
+      flow.waitFor<number>('odd').then(Number),
       flow.sleep(1_000 * (1 + round)),
     ];
     const number = await (input.usesFlowRace ? flow.race(members) : Promise.race(members));
@@ -36,8 +34,9 @@ export const Tally: Workflow<Input, number[]> = defineWorkflow(import.meta, 'Tal
 
 export async function count(world: World): Promise<void> {
   const { sent, progress, rules } = world.observed;
-  const usesFlowRace = world.choose('flow.race', 2) === 1;
-  const begin = { input: { numbers: [], usesFlowRace, hasCallback: usesFlowRace || !rules.includes(CURRENT_RULES) } };
+  // Only stored runs may use `Promise.race` over waits.
+  const usesFlowRace = world.choose('flow.race', 2) === 1 || rules.includes(CURRENT_RULES);
+  const begin = { input: { numbers: [], usesFlowRace } };
   const send = async (number: number): Promise<void> => {
     const options = { begin, requestId: String(number >> 1) };
     await insist(world, `send ${number}`, ({ workflows }) =>

@@ -15,6 +15,8 @@ export const WORKFLOW_ERRORS = {
     'An input, an event, a result, the pending operations or the history of a run exceed their limit. Store large data elsewhere, and use `flow.continueAsNew` or child workflows for long runs.',
   TROUPE_WORKFLOW_STEP_DUPLICATE:
     'A run used one name for two steps or children, and is parked. Add a loop index to the name, deploy, and retry the run.',
+  TROUPE_WORKFLOW_RACE_INVALID:
+    'A run used `flow.waitFor` in `Promise.race` or `Promise.any`, which cannot withdraw it, and is parked. Use `flow.race`, deploy, and retry the run.',
   TROUPE_WORKFLOW_WAIT_DUPLICATE:
     'A run called `flow.waitFor` while an earlier call still waited for that event, and is parked. Use `flow.race` or await the earlier promise again, deploy, and retry the run.',
   TROUPE_WORKFLOW_NONDETERMINISTIC:

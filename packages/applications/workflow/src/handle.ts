@@ -209,7 +209,8 @@ export class Workflows extends EntityServiceHandle {
   }
 
   /**
-   * Aborts the steps of a run, and begins to compensate it. Once it resolves, the run cannot complete. It is safe to repeat.
+   * Aborts the steps of a run, and compensates it when they have ended or timed out. Once it resolves, the run cannot
+   * complete. It is safe to repeat.
    *
    * @throws (rejects) TROUPE_WORKFLOW_NOT_FOUND, or TROUPE_WORKFLOW_FINISHED if the run has completed
    */

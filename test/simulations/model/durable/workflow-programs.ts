@@ -90,7 +90,7 @@ function perform(flow: Flow, instruction: Instruction): unknown {
     case 'race':
       return flow.race(EVENTS.map((event) => flow.waitFor(event).then(String)));
     case 'timed race':
-      return Promise.race([flow.waitFor(instruction.event), flow.sleep(delay)]);
+      return flow.race([flow.waitFor(instruction.event), flow.sleep(delay)]);
     case 'child':
       return flow.child(name, Free, instruction.program, { id: name, compensate }).then((text) => text.trim(), codeOf);
     case 'detached':

@@ -54,11 +54,15 @@ export class ReferenceFunction {
     this.#context = context;
   }
 
-  /** Detached children begin before the function's result counts. */
+  /** Detached children begin, and steps that have not lost a race end, before the function's result counts. */
   get end(): End | undefined {
-    const isDelayed =
-      this.#end && !this.#end.error && this.promises.all.some((each) => each.call.child?.isDetached && isOpen(each));
-    return isDelayed ? undefined : this.#end;
+    if (!this.#end || this.#end.error) return this.#end;
+    const { all } = this.promises;
+    const steps = all.filter(({ call }) => call.kind === 'step');
+    if (all.some((each) => each.call.child?.isDetached && isOpen(each))) return undefined;
+    if (steps.some((each) => isOpen(each) && each.observers !== 0 && !each.isRaced)) return undefined;
+    const unhandled = steps.find(({ result, observers }) => result?.error && observers === undefined)?.result;
+    return unhandled?.error ? { error: unhandled.error, source: unhandled.turn } : this.#end;
   }
 
   /** Whether the history has a marker that this code lacks. */
@@ -106,6 +110,11 @@ export class ReferenceFunction {
       if (isCall(each)) this.#call(each);
       else if (each.kind === 'join') {
         const operations = each.members.map(({ variable }) => this.#variables.get(variable) as Operation);
+        const isNative = each.by === 'race' || each.by === 'any';
+        if (isNative && !this.#turn.isReplay && operations.some(({ call }) => call.kind === 'wait')) {
+          this.problem = failure('RACE_INVALID');
+          break;
+        }
         const { value, error } = yield* this.promises.join(each, operations);
         const source = operations.find(({ result }) => result?.error === error)?.result?.turn;
         if (error && each.onError !== 'catch')

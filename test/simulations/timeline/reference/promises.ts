@@ -21,6 +21,8 @@ export interface Operation {
   result?: Result | undefined;
   isWithdrawn?: boolean;
   hasCallback?: boolean;
+  /** Whether it has been a member of `Promise.race` or `Promise.any`. */
+  isRaced?: boolean;
   /** Whether a callback has seen its event. */
   isSeen?: boolean;
   /** Whether the function has awaited anything since the call. */
@@ -102,6 +104,7 @@ export class Promises {
   *join({ by, members }: Join, operations: readonly Operation[]): Generator<void, Pick<Result, 'value' | 'error'>> {
     for (const [index, each] of operations.entries()) {
       if (members[index]?.callback) each.hasCallback = true;
+      if (by === 'race' || by === 'any') each.isRaced = true;
       this.observe(each);
     }
     const delays = new Map(
@@ -145,10 +148,7 @@ export class Promises {
       const value = by === 'any' ? 'AggregateError' : members.map(({ result }) => String(result?.value)).join();
       return isOver ? { value } : undefined;
     }
-    for (const loser of members.filter((each) => each !== winner && by !== 'all')) {
-      if (--(loser.observers as number) > 0 || loser.call.kind !== 'wait' || hasTimedOut(loser)) continue;
-      if (!loser.hasCallback) this.#withdraw(loser);
-    }
+    for (const loser of members.filter((each) => each !== winner && by !== 'all')) (loser.observers as number)--;
     return winner.result;
   }
 

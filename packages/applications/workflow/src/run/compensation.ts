@@ -8,6 +8,7 @@ import type { Execution } from '../execution/execution.ts';
 import type { StepAttempt } from '../flow.ts';
 import { counterpart, type Entry, entriesOf, type Turn } from '../history.ts';
 import type { Pending } from '../run-state.ts';
+import { awaitsAborted } from './aborted-attempts.ts';
 import type { AttemptPlan } from './attempt.ts';
 import type { Run } from './run.ts';
 import { giveUp, isInFlight } from './steps.ts';
@@ -22,6 +23,7 @@ export function compensate(run: Run, turns: Turn[]): void {
   if (state.pending.length > 0) return;
   const next = undoable(run, turns).findLast(({ index }) => (index as number) < ending.undoneFrom);
   if (next === undefined) return run.finish(undefined);
+  if (awaitsAborted(run)) return;
   ending.undoneFrom = next.index as number;
   const index = counterpart(ending.undoneFrom);
   run.add({ type: 'compensation', index });

@@ -29,6 +29,9 @@ export interface DetachedAttempt {
   checkTimeout(): void;
   /** Aborts the attempt, and blocks its later sends. */
   abandon(): void;
+  /** Resolves when its function has ended. */
+  ended(): Promise<void>;
+  mayRunFor(): number;
 }
 
 export class Lease {
@@ -41,7 +44,7 @@ export class Lease {
     this.kernel = kernel;
     this.attempt = attempt;
     this.arm();
-    void this.callKeeper('workflow-keep-lease').then(() => this.interrupt());
+    void this.callKeeper('workflow-keep-lease').then(() => this.interrupt(true));
   }
 
   /** Stops renewing. */
@@ -51,12 +54,18 @@ export class Lease {
     this.kernel.timers.cancel(this.timer);
   }
 
-  /** Abandons the attempt, and lets the run continue without waiting for the lease. Never rejects. */
-  async interrupt(): Promise<void> {
+  /**
+   * Abandons the attempt, and lets the run continue without waiting for the lease. Never rejects.
+   *
+   * @param isUnwanted Whether the run may compensate the step. It then learns whether the function ignores the abort.
+   */
+  async interrupt(isUnwanted = false): Promise<void> {
+    const { kernel, attempt } = this;
     if (this.isEnded) return;
     this.end();
-    this.attempt.abandon();
-    await renew(this.kernel, this.attempt.holder, true);
+    attempt.abandon();
+    if (isUnwanted) await Promise.race([attempt.ended(), leasePeriod(kernel)]);
+    await renew(kernel, { ...attempt.holder, runsFor: isUnwanted ? attempt.mayRunFor() : 0 }, true);
   }
 
   private arm(): void {

@@ -1,4 +1,6 @@
 /**
+ * The runs that releases 0.4 to 0.8 began may use waits in `Promise.race`, and need this check to lose no event.
+ *
  * Finds the events that an async function, a chain or a nested race takes after it has lost a `Promise.race`. Such a
  * branch cannot be cancelled. It may have handled its event, or only returned it to a race that is over. A further wait
  * for that name is therefore an error, unless the function has awaited the branch again.
@@ -8,9 +10,9 @@
  */
 
 import { workflowError } from '../errors.ts';
-import { FlowPromise } from './flow-promise.ts';
-import type { Operation, Operations } from './operations.ts';
-import type { RaceName } from './promise-races.ts';
+import { FlowPromise } from '../execution/flow-promise.ts';
+import type { Operation, Operations } from '../execution/operations.ts';
+import type { RaceName } from '../execution/promise-races.ts';
 
 interface Branch {
   readonly promise: Promise<unknown>;
@@ -71,15 +73,20 @@ export class LostBranches {
     }
   }
 
+  /** @throws TROUPE_WORKFLOW_WAIT_DUPLICATE */
+  onOperation(operation: Operation): void {
+    if (operation.command.kind === 'wait') this.mustHaveNoEventFor(operation);
+  }
+
   /** @param wait A new wait, or undefined if the function continues as new. @throws TROUPE_WORKFLOW_WAIT_DUPLICATE */
   mustHaveNoEventFor(wait: Operation | undefined): void {
     for (const branch of this.lost) {
       if (isUsed(branch)) this.lost.delete(branch);
-      else if (branch.undecided === 0) this.check(branch, wait);
+      else if (branch.undecided === 0) this.checkBranch(branch, wait);
     }
   }
 
-  private check(branch: Branch, wait: Operation | undefined): void {
+  private checkBranch(branch: Branch, wait: Operation | undefined): void {
     const isTaken = ({ command, event, observedAfter, endedAs }: Operation): boolean =>
       event !== undefined &&
       observedAfter < branch.lostAfter &&
