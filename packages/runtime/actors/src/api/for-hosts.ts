@@ -10,9 +10,9 @@ export {
   hostProcesses,
   type SystemLauncher,
 } from '../cluster/hosted-process.ts';
-export type { ComputePool, WorkListener } from '../compute/compute.ts';
+export type { CallListener, ComputePool, WorkListener } from '../compute/compute.ts';
 export { timeLimit } from '../compute/task.ts';
-export type { WorkBytes, WorkOrder } from '../compute/work.ts';
+export type { TaskCall, WorkBytes, WorkOrder } from '../compute/work.ts';
 export { type DeferredReply, deferReply } from '../core/deferred-reply.ts';
 export { GroupCommit } from '../core/group-commit.ts';
 export { membersAmong } from '../core/peer-table.ts';

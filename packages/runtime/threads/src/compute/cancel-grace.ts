@@ -15,7 +15,7 @@ import type { Milliseconds } from '@troupe/actors';
 const GRACE_MIN: Milliseconds = 250;
 /** The recovery lasts this many times the cost of a new thread, which bounds the share of time lost to replacements. */
 const RECOVERY_COSTS = 10;
-/** A running time is remembered for this many further tasks or batches, and for at most twice as many. */
+/** A running time is remembered for this many further tasks, and for at most twice as many. */
 const RECENT_RUNS = 32;
 /** A task is expected to finish within this many times the longest recent running time. */
 const RUN_TIME_MARGIN = 1.5;

@@ -4,11 +4,9 @@ import { setImmediate, setTimeout } from 'node:timers/promises';
 import { loggerOf } from '@troupe/actors';
 import * as fc from 'fast-check';
 import { expect, it, onTestFinished } from 'vitest';
-import { BatchMemory } from './batch-memory.ts';
 import { PiscinaPool } from './compute-pool.ts';
-import { Handoff } from './handoff.ts';
+import { PoolLink } from './pool-link.ts';
 import type { ComputePoolOptions } from './pool-options.ts';
-import { sharedNow } from './shared-clock.ts';
 import type { ThreadReply, ThreadRequest } from './thread-request.ts';
 
 /** What the threads do. A thread exits if one of these throws. */
@@ -22,33 +20,37 @@ interface Behaviour {
 const IMPORT_ERROR = 255;
 
 function poolOf(compute: ComputePoolOptions, behaviour: Behaviour = {}) {
-  const counts = { started: 0, alive: 0, batches: 0 };
+  const counts = { started: 0, alive: 0, requests: 0, runs: 0 };
   class Thread extends EventEmitter {
     readonly threads = [new EventEmitter()];
-    private memory!: BatchMemory;
-    private handoff!: Handoff;
+    private link!: PoolLink;
 
     async run(request: ThreadRequest): Promise<ThreadReply> {
+      counts.requests++;
       if (request.op === 'start') {
         counts.started++;
         counts.alive++;
-        [this.memory, this.handoff] = [new BatchMemory(request.memory), new Handoff(request.handoff)];
-        return void (await behaviour.start?.());
+        this.link = new PoolLink(request);
+        await behaviour.start?.();
+        return void this.runTasks().catch((error) => this.emit('error', error));
       }
-      if (request.op === 'import') {
-        this.handoff.takeImport();
-        const isLoaded = (await behaviour.import?.(request.url)) ?? true;
-        return isLoaded ? undefined : { bytes: Uint8Array.of(IMPORT_ERROR), moved: [] };
-      }
-      counts.batches++;
-      await setImmediate();
-      for (let index = 0; ; index++) {
-        const input = this.memory.claim(index, sharedNow());
-        if (input === undefined) return void this.handoff.next();
-        const bytes = (await behaviour.run?.(input[0]!)) ?? input.slice();
-        this.memory.recordEnd(index, sharedNow());
-        if (!this.memory.store(index, bytes)) return { bytes, moved: [] };
-        this.memory.publish(index);
+      this.link.state.takeImport();
+      const isLoaded = (await behaviour.import?.(request.url)) ?? true;
+      return isLoaded ? (this.link.addModule(request) as undefined) : { bytes: Uint8Array.of(IMPORT_ERROR), moved: [] };
+    }
+
+    private async runTasks(): Promise<never> {
+      const { link } = this;
+      for (;;) {
+        if (link.doorbell.fallAsleep(link.isIdle)) await link.doorbell.waitAsync();
+        await setImmediate();
+        if (!link.claim()) continue;
+        counts.runs++;
+        const input = Uint8Array.from(link.task.input.subarray(0, link.task.inputLength));
+        const bytes = (await behaviour.run?.(input[0]!)) ?? input;
+        link.recordEnd();
+        link.writeOutcome({ bytes, moved: [] });
+        link.publish();
       }
     }
 
@@ -83,10 +85,10 @@ function exit(): never {
   throw new Error('exited');
 }
 
-it.each([1, 1_200, 20_000])('sends quick tasks of %i bytes in batches', async (size) => {
+it.each([1, 1_200, 20_000])('sends quick tasks of %i bytes without a message for each', async (size) => {
   const { submit, counts } = poolOf({ threads: 2 });
   expect(await Promise.all(range(250).map((id) => submit(id, 'a', size)))).toEqual(range(250));
-  expect(counts.batches).toBeLessThan(60);
+  expect(counts.requests).toBeLessThan(60);
 });
 
 it('keeps the borrowed input of each task until it runs', async () => {
@@ -151,7 +153,7 @@ it('finishes tasks that each wait for the one before', async () => {
     return Uint8Array.of(id);
   };
   const { submit } = poolOf({ threads: 2 }, { run });
-  // Quick tasks make the batches large.
+  // Both threads are running, and the pool expects quick tasks.
   await Promise.all(range(256).map(() => submit(200)));
   expect(await Promise.all(range(100).map((id) => submit(id)))).toEqual(range(100));
 });
@@ -162,7 +164,7 @@ it('continues after every waiting task was cancelled', async () => {
   const cancelled = submit(1);
   cancel(1);
   await setImmediate();
-  expect([await cancelled, await submit(2), counts.batches]).toEqual(['cancelled', 2, 2]);
+  expect([await cancelled, await submit(2), counts.runs]).toEqual(['cancelled', 2, 2]);
 });
 
 it.each(['start', 'import'] as const)('gives a task to a ready thread while another is in its %s', async (phase) => {

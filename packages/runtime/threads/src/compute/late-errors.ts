@@ -32,23 +32,24 @@ export class LateErrors {
   private readonly context = new AsyncLocalStorage<TaskRun>();
   private running: TaskRun | undefined = undefined;
   private hasReported = false;
+  private readonly onReported: () => void;
 
-  constructor() {
+  constructor(onReported: () => void) {
+    this.onReported = onReported;
     process.on('uncaughtException', (error) => {
       // An application with its own listener has chosen to continue.
       if (process.listenerCount('uncaughtException') === 1 && !this.report(error)) throw error;
     });
   }
 
-  /** Runs a task or an import in an async context that identifies it. */
-  async run<T>(name: string | undefined, task: () => Promise<T>): Promise<T> {
-    const run: TaskRun = (this.running = { name, hasFailed: false, grace: undefined });
-    try {
-      return await this.context.run(run, task);
-    } finally {
-      this.running = undefined;
-      clearTimeout(run.grace);
-    }
+  /** Starts a task or an import in an async context that identifies it. It counts as running until `end`. */
+  begin<T>(name: string | undefined, task: () => T): T {
+    return this.context.run((this.running = { name, hasFailed: false, grace: undefined }), task);
+  }
+
+  end(): void {
+    clearTimeout(this.running?.grace);
+    this.running = undefined;
   }
 
   /** Reports an uncaught error to the pool. @returns false if it belongs to the running task, which must then fail */
@@ -64,6 +65,7 @@ export class LateErrors {
     if (!this.hasReported)
       parentPort?.postMessage({ troupeLateError: plainError(error), task: origin?.name } satisfies LateErrorReport);
     this.hasReported = true;
+    this.onReported();
     return true;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Decides whether a thread polls before it sleeps. Waking a thread takes longer than a small task. But polling is wasted
+ * Decides whether a thread of the pool polls before it sleeps. Waking a thread takes longer than a small task. But polling is wasted
  * if the other side is slow, and delays that side if both share a CPU core, so it becomes rare while it fails.
  */
 

@@ -1,6 +1,7 @@
 /** The errors with which the pool rejects tasks. */
 
-import { actorError, type Milliseconds, plainError, type WorkOrder } from '@troupe/actors';
+import { actorError, type Milliseconds, plainError } from '@troupe/actors';
+import type { TaskCall } from '@troupe/actors/host';
 import { LOAD_TIMEOUT } from '../host/node-thread.ts';
 import type { PoolSettings } from './pool-options.ts';
 
@@ -24,11 +25,11 @@ export class Hang extends Error {
 }
 
 /** Creates the error of a task whose thread has ended because of `cause`. */
-export function lost(order: WorkOrder, cause: unknown, { resourceLimits }: PoolSettings): Error {
-  const { name, url } = order;
+export function lost(call: TaskCall, cause: unknown, { resourceLimits }: PoolSettings): Error {
+  const { name, url } = call;
   const data = { task: name, url };
   if (cause instanceof Hang)
-    return actorError('TROUPE_COMPUTE_LOST', hangMessage(order, cause), { ...data, option: 'hangTimeout' });
+    return actorError('TROUPE_COMPUTE_LOST', hangMessage(call, cause), { ...data, option: 'hangTimeout' });
   if (resourceLimits !== undefined && (cause as { code?: unknown } | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY') {
     const message = `The thread running task '${name}' ran out of memory. Raise compute.resourceLimits (${JSON.stringify(resourceLimits)}), or reduce the task's memory use.`;
     return actorError('TROUPE_COMPUTE_LOST', message, { ...data, option: 'resourceLimits' }, cause);
@@ -37,7 +38,7 @@ export function lost(order: WorkOrder, cause: unknown, { resourceLimits }: PoolS
   return actorError('TROUPE_COMPUTE_LOST', message, data, cause);
 }
 
-function hangMessage({ name, url, hangTimeout }: WorkOrder, { phase, limit }: Hang): string {
+function hangMessage({ name, url, hangTimeout }: TaskCall, { phase, limit }: Hang): string {
   const option = hangTimeout === undefined ? 'compute.hangTimeout' : "the call's hangTimeout";
   if (phase === 'run')
     return `Task '${name}' ran for ${limit} ms, so its thread was terminated. Raise ${option}, or split the task.`;

@@ -1,43 +1,55 @@
-/** The tasks that have not settled. They wait by module, so that a slow import delays no task of another module. */
+/**
+ * The tasks that have not ended. They wait by module, so that a slow import delays no task of another module. A module's
+ * oldest tasks are in its ring, where threads claim them, and the others are in its backlog.
+ */
 
-import type { Milliseconds, WorkOrder } from '@troupe/actors';
-import type { WorkListener } from '@troupe/actors/host';
-import { Queue } from '@troupe/actors/internal';
+import type { Milliseconds, WorkBytes } from '@troupe/actors';
+import type { TaskCall, WorkListener } from '@troupe/actors/host';
+import { owned, Queue } from '@troupe/actors/internal';
 import { Backoff } from './backoff.ts';
-import { BATCH_INPUT_BYTES_MAX } from './batch-memory.ts';
 import { InputBuffers } from './input-buffers.ts';
+import { type EncodedInput, InputEncoder } from './input-stream.ts';
 import { sharedNow } from './shared-clock.ts';
+import { INPUT_BYTES_MAX, type RingEntry, TaskRingWriter } from './task-ring.ts';
 import type { TaskFunction } from './thread-request.ts';
 
 /** The approximate memory of a waiting task, apart from its input. */
 const TASK_BYTES = 1_024;
+const TICKET_MAX = 2 ** 31 - 1;
+const NO_BYTES = new Uint8Array(0);
 
-export interface Task {
+export interface Task extends RingEntry {
+  /** 0 while the task is in the backlog. */
+  ticket: number;
   readonly serial: number;
-  readonly submittedAt: Milliseconds;
   readonly module: TaskModule;
-  readonly function: TaskFunction;
+  readonly call: TaskCall;
   /** Infinity if there is no limit. */
   readonly hangTimeout: Milliseconds;
   readonly bytes: number;
-  readonly listener: WorkListener;
-  /** Undefined once the task has settled. Its bytes may then be overwritten. */
-  order: WorkOrder | undefined;
-  /** Undefined while the task is waiting. */
-  batch: { cancel(task: Task): void } | undefined;
-  /** The number of threads that have ended before they started this task. */
+  /** Undefined once the task has settled. A cancelled task may still be running then. */
+  listener: WorkListener | undefined;
+  /** Undefined once the ring or a thread has it. */
+  input: WorkBytes | undefined;
+  /** The number of new threads that have ended while this was the next task for them. */
   threadsLost: number;
 }
 
-type FailTask = (listener: WorkListener, order: WorkOrder) => void;
+type FailTask = (listener: WorkListener, call: TaskCall) => void;
+
+const fitsRing = ({ bytes, moved }: WorkBytes): boolean => moved.length === 0 && bytes.length <= INPUT_BYTES_MAX;
 
 export class TaskModule {
   readonly url: string;
   readonly functions: Map<string, TaskFunction> = new Map();
+  readonly inputs: InputEncoder = new InputEncoder();
+  readonly ring: TaskRingWriter<Task> = new TaskRingWriter();
   /** Cancelled tasks stay here until they reach the front. */
-  readonly tasks: Queue<Task> = new Queue();
-  /** The number of waiting tasks. */
-  waiting = 0;
+  readonly backlog: Queue<Task> = new Queue();
+  /** The number of tasks that are waiting or running. */
+  unfinished = 0;
+  /** The running time of the task that ended last. */
+  lastRunTime: Milliseconds = Number.POSITIVE_INFINITY;
   readonly imports: Backoff = new Backoff();
   /** Gives a task the error of the last failed import. */
   failTask: FailTask | undefined = undefined;
@@ -48,115 +60,154 @@ export class TaskModule {
 
   /** The oldest waiting task. */
   get first(): Task | undefined {
-    const { tasks } = this;
-    while (tasks.size > 0 && tasks.peek().order === undefined) tasks.shift();
-    return tasks.size > 0 ? tasks.peek() : undefined;
+    return this.ring.first ?? this.firstOfBacklog;
+  }
+
+  get firstOfBacklog(): Task | undefined {
+    const { backlog } = this;
+    while (backlog.size > 0 && backlog.peek().listener === undefined) backlog.shift();
+    return backlog.size > 0 ? backlog.peek() : undefined;
   }
 }
 
 export class TaskQueue {
-  /** The number of tasks that are waiting or in a batch. */
+  /** The number of tasks whose callers are waiting. */
   unsettled = 0;
   /** The memory of those tasks. */
   bytes = 0;
-  /** The number of tasks that are in no batch. */
-  waiting = 0;
+  /** The tasks that are in a ring or on a thread, by ticket. */
+  readonly offered: Map<number, Task> = new Map();
   private readonly modules = new Map<string, TaskModule>();
-  private readonly inputs = new InputBuffers();
+  private readonly buffers = new InputBuffers();
   private functionCount = 0;
   private serial = 0;
+  private lastTicket = 0;
 
-  add(order: WorkOrder, hangTimeout: Milliseconds, listener: WorkListener): Task {
-    const { url, name } = order;
+  moduleOf(url: string): TaskModule {
     let module = this.modules.get(url);
     if (module === undefined) this.modules.set(url, (module = new TaskModule(url)));
-    if (!module.functions.has(name)) module.functions.set(name, { id: this.functionCount++, url, name });
-    let bytes = TASK_BYTES + order.bytes.length;
-    for (const { byteLength } of order.moved) bytes += byteLength;
-    const task: Task = {
-      serial: this.serial++,
-      submittedAt: sharedNow(),
-      module,
-      function: module.functions.get(name)!,
-      hangTimeout,
-      bytes,
-      listener,
-      order: order.isBorrowed ? { ...order, bytes: this.inputs.copy(order.bytes) } : order,
-      batch: undefined,
-      threadsLost: 0,
-    };
+    return module;
+  }
+
+  /** Creates a task. The caller must pass it to `enqueue` while the input is valid. */
+  create(module: TaskModule, call: TaskCall, limit: Milliseconds, input: EncodedInput, listener: WorkListener): Task {
+    const { name } = call;
+    let known = module.functions.get(name);
+    if (known === undefined) module.functions.set(name, (known = { id: this.functionCount++, name }));
+    let bytes = TASK_BYTES + input.bytes.length;
+    for (const { byteLength } of input.moved) bytes += byteLength;
     this.unsettled++;
     this.bytes += bytes;
-    module.tasks.push(task);
-    this.countWaiting(module, 1);
-    return task;
+    module.unfinished++;
+    return {
+      ticket: 0,
+      functionId: known.id,
+      submittedAt: sharedNow(),
+      announced: input.announced ?? 0,
+      wantsBytes: listener.fulfill === undefined,
+      slot: 0,
+      status: 0,
+      serial: this.serial++,
+      module,
+      call,
+      hangTimeout: limit,
+      bytes,
+      listener,
+      input: fitsRing(input) ? input : owned(input),
+      threadsLost: 0,
+    };
   }
 
-  /** Returns the module with the oldest waiting task, among those that are not in `except`. */
-  oldest(except: readonly TaskModule[] = []): TaskModule | undefined {
-    let oldest: Task | undefined;
-    for (const module of this.modules.values()) {
-      const { first } = module;
-      if (first !== undefined && first.serial < (oldest?.serial ?? Infinity) && !except.includes(module))
-        oldest = first;
+  /** @returns whether the task is in the ring, and not in the backlog */
+  enqueue(task: Task, mayOffer: boolean): boolean {
+    const { module, input } = task;
+    if (mayOffer && module.backlog.size === 0 && this.offer(task)) return true;
+    if (input!.isBorrowed) task.input = { ...input!, bytes: this.buffers.copy(input!.bytes) };
+    module.backlog.push(task);
+    return false;
+  }
+
+  /** Moves tasks from a module's backlog to its ring, up to the one with the serial number `before`. */
+  refill(module: TaskModule, before: number): void {
+    for (let task = module.firstOfBacklog; task !== undefined && task.serial < before; task = module.firstOfBacklog) {
+      const input = task.input!;
+      if (!this.offer(task)) return;
+      if (input.isBorrowed) this.buffers.release(input.bytes);
+      module.backlog.shift();
     }
-    return oldest?.module;
   }
 
-  /** Moves up to `count` of a module's oldest tasks into a batch. They call the same function with the same limit. */
-  take(module: TaskModule, count: number, batch: Task['batch']): Task[] {
+  /** Returns the oldest waiting task of each module, oldest first. */
+  firstTasks(): Task[] {
     const tasks: Task[] = [];
-    let bytes = 0;
-    for (let task = module.first; task !== undefined && tasks.length < count; task = module.first) {
-      bytes += task.order!.bytes.length;
-      if (tasks.length > 0 && (bytes > BATCH_INPUT_BYTES_MAX || !canShareBatch(tasks[0]!, task))) break;
-      task.batch = batch;
-      tasks.push(module.tasks.shift());
-    }
-    this.countWaiting(module, -tasks.length);
-    return tasks;
+    for (const { first } of this.modules.values()) if (first !== undefined) tasks.push(first);
+    return tasks.length > 1 ? tasks.sort((a, b) => a.serial - b.serial) : tasks;
   }
 
-  /** Keeps the order of submission. Otherwise every thread could run a task that waits for an older one in the queue. */
-  putBack(tasks: Task[]): void {
-    const last = tasks.at(-1);
-    if (last === undefined) return;
-    const queue = last.module.tasks;
-    this.countWaiting(last.module, tasks.length);
-    while (queue.size > 0 && queue.peek().serial < last.serial) tasks.push(queue.shift());
-    for (const task of tasks.sort((a, b) => a.serial - b.serial)) {
-      task.batch = undefined;
-      queue.push(task);
-    }
-    queue.promote(tasks.length);
+  /** Keeps a thread that is being terminated from claiming a task, which stays in its ring. @returns false if it is claimed */
+  renewTicket(task: Task): boolean {
+    const ticket = this.nextTicket();
+    if (!task.module.ring.replaceTicket(task, ticket)) return false;
+    this.offered.delete(task.ticket);
+    this.offered.set((task.ticket = ticket), task);
+    return true;
   }
 
-  /** Removes a task. The caller notifies its listener. @returns its order, or undefined if it has settled before */
-  settle(task: Task): WorkOrder | undefined {
-    const { order } = task;
-    if (order === undefined) return undefined;
-    task.order = undefined;
-    if (order.isBorrowed) this.inputs.release(order.bytes);
+  /** Removes a waiting task. The caller must settle it. @returns false if a thread has claimed it */
+  withdraw(task: Task): boolean {
+    if (task.ticket !== 0 && !task.module.ring.revoke(task)) return false;
+    if (task.input?.isBorrowed) this.buffers.release(task.input.bytes);
+    this.finish(task);
+    return true;
+  }
+
+  /** Forgets a task that no thread runs or will run. The caller must settle it. */
+  finish(task: Task): void {
+    const { module } = task;
+    task.input = undefined;
+    this.offered.delete(task.ticket);
+    module.unfinished--;
+    module.inputs.release(task.announced);
+  }
+
+  /** @returns the listener, which the caller notifies, or undefined if the task has settled before */
+  settle(task: Task): WorkListener | undefined {
+    const { listener } = task;
+    if (listener === undefined) return undefined;
+    task.listener = undefined;
     this.unsettled--;
     this.bytes -= task.bytes;
-    if (task.batch === undefined) this.countWaiting(task.module, -1);
-    return order;
+    return listener;
   }
 
   /** Fails the oldest `count` waiting tasks of a module, or of all modules. */
   fail(module: TaskModule | undefined, failTask: FailTask, count = Infinity): void {
-    for (let left = count; left > 0; left--) {
-      const task = (module ?? this.oldest())?.first;
+    for (let left = count; left > 0;) {
+      const task = module === undefined ? this.firstTasks()[0] : module.first;
       if (task === undefined) return;
-      failTask(task.listener, this.settle(task)!);
+      if (!this.withdraw(task)) continue;
+      left--;
+      failTask(this.settle(task)!, task.call);
     }
   }
 
-  private countWaiting(module: TaskModule, change: number): void {
-    module.waiting += change;
-    this.waiting += change;
+  private offer(task: Task): boolean {
+    const input = task.input!;
+    const isInline = fitsRing(input);
+    task.ticket = this.nextTicket();
+    if (!task.module.ring.push(task, isInline ? input.bytes : NO_BYTES)) {
+      task.ticket = 0;
+      return false;
+    }
+    if (isInline) task.input = undefined;
+    this.offered.set(task.ticket, task);
+    return true;
+  }
+
+  /** A long task may still have its ticket when the numbers wrap around. */
+  private nextTicket(): number {
+    do this.lastTicket = (this.lastTicket % TICKET_MAX) + 1;
+    while (this.offered.has(this.lastTicket));
+    return this.lastTicket;
   }
 }
-
-const canShareBatch = (a: Task, b: Task): boolean =>
-  a.function === b.function && a.hangTimeout === b.hangTimeout && a.order!.moved.length + b.order!.moved.length === 0;

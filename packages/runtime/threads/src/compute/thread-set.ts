@@ -34,6 +34,7 @@ export class ThreadSet {
   /** Starts no more threads concurrently than there are CPU cores, so that each starts within its time limit. */
   private starting: PQueue | undefined = undefined;
   private idleTimer: NodeJS.Timeout | undefined = undefined;
+  private lastId = 0;
 
   constructor(settings: PoolSettings, cores: number, owner: ThreadOwner, loadPiscina: LoadPiscina) {
     this.loadPiscina = loadPiscina;
@@ -48,9 +49,10 @@ export class ThreadSet {
   }
 
   add(): PoolThread {
-    const thread = new PoolThread(this.owner);
+    const thread = new PoolThread(++this.lastId, this.owner);
     this.firstStartedAt ??= thread.createdAt;
     this.all.push(thread);
+    this.assignCores();
     this.start(thread).catch(thread.fail);
     if (this.all.length > this.min) this.idleTimer ??= setTimeout(this.stopIdle, IDLE).unref();
     return thread;
@@ -59,6 +61,7 @@ export class ThreadSet {
   /** Forgets a thread that has ended. */
   remove(thread: PoolThread, hasFailed: boolean): void {
     this.all.splice(this.all.indexOf(thread), 1);
+    this.assignCores();
     const { exited, createdAt } = thread;
     this.exiting.add(exited);
     void exited.then(() => this.exiting.delete(exited));
@@ -79,6 +82,11 @@ export class ThreadSet {
     return this.exiting.size;
   }
 
+  /** The oldest threads are woken first, so they may poll. One CPU core is left for the main thread. */
+  private assignCores(): void {
+    for (const [index, { channel }] of this.all.entries()) channel.state.mayPoll = index < this.cores - 1;
+  }
+
   /** A program without tasks does not pay for the imports. */
   private async start(thread: PoolThread): Promise<void> {
     // Leave the handler that submitted the task, or the imports would count as a slow message.
@@ -94,7 +102,7 @@ export class ThreadSet {
       if (this.all.length <= this.min || !thread.isFree || !thread.isStarted) continue;
       const left = thread.idleSince + IDLE - now;
       if (left > 0) wait = Math.min(wait, left);
-      else thread.end();
+      else thread.endIfFree();
     }
     this.idleTimer = this.all.length > this.min ? setTimeout(this.stopIdle, wait).unref() : undefined;
   };

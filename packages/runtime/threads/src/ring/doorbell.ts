@@ -11,8 +11,8 @@
  * 2 before 1, the order 2, a, b, 1 would do the same. As written, if 2 precedes a then 1 precedes b, so b sees the
  * frame.
  *
- * The host supplies `wake`, which posts to a MessagePort in production. A wake-up may arrive late or twice. `wake` must
- * not throw.
+ * The host supplies `wake`, which posts to a node's MessagePort. A wake-up may arrive late or twice. `wake` must not
+ * throw. Without it, the owner sleeps in `wait` or `waitAsync`.
  */
 import { integerOption } from './option.ts';
 
@@ -36,16 +36,16 @@ export function createDoorbellMemory(slots: number): SharedArrayBuffer {
 
 /** One node's doorbell, used by both its owner and its producers. */
 export class Doorbell {
-  readonly #words: Int32Array;
+  readonly #words: Int32Array<SharedArrayBuffer>;
   readonly #word: number;
   #wake: () => void;
 
-  constructor(memory: SharedArrayBuffer, slot: number, wake: () => void) {
+  constructor(memory: SharedArrayBuffer, slot: number, wake?: () => void) {
     const words = new Int32Array(memory);
     integerOption('slot', slot, 0, words.length / SLOT_WORDS - 1);
     this.#words = words;
     this.#word = slot * SLOT_WORDS;
-    this.#wake = wake;
+    this.#wake = wake ?? (() => this.notify());
     for (let used = 0; used <= slot;) {
       const seen = Atomics.compareExchange(words, SLOTS_USED, used, slot + 1);
       used = seen === used ? slot + 1 : seen;
@@ -74,6 +74,21 @@ export class Doorbell {
     if (Atomics.load(this.#words, this.#word) !== ASLEEP) return;
     if (Atomics.compareExchange(this.#words, this.#word, ASLEEP, AWAKE) !== ASLEEP) return;
     this.#wake();
+  }
+
+  /** Ends the owner's `wait` or `waitAsync`. */
+  notify(): void {
+    Atomics.notify(this.#words, this.#word);
+  }
+
+  /** Called by the owner after `fallAsleep`. Blocks its thread until it is woken, or for `timeoutMs`. */
+  wait(timeoutMs: number): void {
+    Atomics.wait(this.#words, this.#word, ASLEEP, timeoutMs);
+  }
+
+  /** Like `wait`, but does not block. It does not keep the process alive. */
+  waitAsync(): Promise<unknown> {
+    return Promise.resolve(Atomics.waitAsync(this.#words, this.#word, ASLEEP).value);
   }
 
   /** Called by the owner. The host sets VACANT for a dead node, so that it no longer counts as busy. */
