@@ -15,7 +15,11 @@ const LOG_BYTES = 256 * 1_024;
 const LENGTH_BYTES = 4;
 /** The first record starts here, so that no stream has the position 0. */
 const LOG_START = 4;
-const SMALL_INPUT_BYTES = 4_096;
+/** The size of the buffer for inputs of a usual structure, and for one frame of announced keys. */
+const SMALL_BYTES = 32 * 1_024;
+const USUAL_INPUT_BYTES = 4_096;
+/** Views up to this length are reused, because a new one costs more than encoding such an input. */
+const REUSED_VIEW_BYTES = 128;
 const NONE: WorkBytes['moved'] = [];
 
 export interface EncodedInput extends WorkBytes {
@@ -41,19 +45,26 @@ class NewShapes implements AnnouncementLog {
 
 export class InputEncoder {
   readonly memory: SharedArrayBuffer = new SharedArrayBuffer(LOG_BYTES);
+  /** A getter of an input may submit another task. */
+  isEncoding = false;
   private readonly inspector = nodeInspector();
   private readonly log = Buffer.from(this.memory);
-  private readonly small = Buffer.alloc(SMALL_INPUT_BYTES);
+  private readonly small = new Uint8Array(SMALL_BYTES);
+  private readonly views = Array.from({ length: REUSED_VIEW_BYTES }, (_, length) => this.small.subarray(0, length));
+  private readonly vacant: () => Uint8Array | undefined;
   private shapes = new NewShapes();
   private encoder = this.newEncoder();
   /** The position at which the current stream's log begins. */
   private base = 0;
   private length = LOG_START;
   private isFull = false;
-  /** A getter of an input may submit another task. */
-  private isEncoding = false;
   /** The inputs that depend on the log, and that a thread may still decode. */
   private dependents = 0;
+
+  /** @param vacant Returns memory to encode a larger input into. */
+  constructor(vacant: () => Uint8Array | undefined = () => undefined) {
+    this.vacant = vacant;
+  }
 
   /** The result may be borrowed. Pass its position to `release` when its task has ended. @throws TROUPE_VALUE_REFUSED */
   encode(value: unknown): EncodedInput {
@@ -79,17 +90,18 @@ export class InputEncoder {
   /** Returns undefined if the value must be encoded on its own. */
   private encodeInStream(value: unknown): EncodedInput | undefined {
     const { encoder, shapes, small } = this;
-    const end = encoder.encodeUsual(value, small, 0, SMALL_INPUT_BYTES);
-    if (end >= 0) return this.inputOf(new Uint8Array(small.buffer, 0, end), NONE, true);
+    const end = encoder.encodeUsual(value, small, 0, USUAL_INPUT_BYTES);
+    if (end >= 0) return this.inputOf(this.views[end] ?? small.subarray(0, end), NONE, true);
     if (!this.logKeys()) return undefined;
     const { mark } = encoder;
-    const bytes = encoder.encodeToPost(value, 'lent');
+    const target = this.vacant();
+    const bytes = encoder.encodeToPost(value, target ?? 'lent');
     // A value that took two attempts may have announced keys, which only its own thread would see.
     if (encoder.mark !== mark + shapes.records.length || !this.append(shapes.records)) return void encoder.rewind(mark);
     shapes.logged += shapes.records.length;
     shapes.records.length = 0;
     const moved = encoder.transfers.length > 0 ? encoder.takeTransfers() : NONE;
-    return this.inputOf(bytes, moved, encoder.lends(bytes));
+    return this.inputOf(bytes, moved, bytes.buffer === target?.buffer || encoder.lends(bytes));
   }
 
   private inputOf(bytes: Uint8Array, moved: WorkBytes['moved'], isBorrowed: boolean): EncodedInput {
@@ -98,12 +110,12 @@ export class InputEncoder {
 
   /** Logs the keys that are due, in frames that have no value. @returns false if the log is full */
   private logKeys(): boolean {
-    const { encoder } = this;
+    const { encoder, small } = this;
     for (;;) {
       const { mark } = encoder;
-      const frame = encoder.encodeToPost(null, 'lent');
-      if (encoder.mark === mark) return true;
-      if (!this.append([frame])) return false;
+      const end = encoder.encodeInto(null, small, 0, SMALL_BYTES);
+      if (encoder.mark === mark) return end >= 0;
+      if (end < 0 || !this.append([small.subarray(0, end)])) return false;
     }
   }
 

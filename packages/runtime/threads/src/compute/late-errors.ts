@@ -42,9 +42,9 @@ export class LateErrors {
     });
   }
 
-  /** Starts a task or an import in an async context that identifies it. It counts as running until `end`. */
-  begin<T>(name: string | undefined, task: () => T): T {
-    return this.context.run((this.running = { name, hasFailed: false, grace: undefined }), task);
+  /** Enters an async context that identifies a task or an import, which counts as running until `end`. */
+  begin(name: string | undefined): void {
+    this.context.enterWith((this.running = { name, hasFailed: false, grace: undefined }));
   }
 
   end(): void {

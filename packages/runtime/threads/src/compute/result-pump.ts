@@ -6,6 +6,9 @@ import { createDoorbellMemory, Doorbell, Pump } from '../ring/index.ts';
 import { soon } from '../runtime/soon.ts';
 import { sharedNow } from './shared-clock.ts';
 
+/** The callers of these results submit their next tasks before more are read, so the threads do not run out of work. */
+const RESULTS_PER_TURN = 8;
+
 export interface ResultOwner {
   /** Returns the number of the pool's threads that are using a CPU core. */
   awakeThreads(): number;
@@ -52,7 +55,7 @@ export class ResultPump {
     const immediate = (task: () => void): void => void setImmediate(task);
     const outside = AsyncLocalStorage.snapshot();
     const scheduler = { microtask: soon, immediate, outside, now: sharedNow, arrived: () => owner.onResults() };
-    this.pump = new Pump(this.doorbell, scheduler, { cores });
+    this.pump = new Pump(this.doorbell, scheduler, { cores, framesPerRingMax: RESULTS_PER_TURN });
   }
 
   close(): void {

@@ -9,6 +9,7 @@
  * sleeps in its event loop, so work that a task has left running continues, and an idle pool uses no CPU.
  */
 
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate } from 'node:timers';
 import type { Milliseconds } from '@troupe/actors';
 import { encodeOutcome, functionOf, nodeInspector } from '@troupe/actors/internal';
@@ -17,7 +18,7 @@ import { POLL_MAX, Polling } from './polling.ts';
 import type { PoolLink } from './pool-link.ts';
 import { sharedNow } from './shared-clock.ts';
 
-const STEPS_PER_TURN = 16;
+const STEPS_PER_TURN = 32;
 /** No task starts later than this in a turn of the event loop. */
 const TURN: Milliseconds = 1;
 /** The thread's timers can be late by this much. */
@@ -28,6 +29,8 @@ export class TaskLoop {
   private readonly link: PoolLink;
   private readonly lateErrors: LateErrors;
   private readonly inspector = nodeInspector();
+  /** Leaves the async context of a task, which later tasks must not inherit. */
+  private readonly outside = AsyncLocalStorage.snapshot();
   private readonly polling = new Polling();
   /** By the id of the function. */
   private readonly functions: (((input: unknown) => unknown) | undefined)[] = [];
@@ -70,26 +73,23 @@ export class TaskLoop {
 
   private continueAs(phase: TaskLoop['phase']): void {
     this.phase = phase;
-    this.queueSteps();
+    if (this.steps === 0) this.outside(() => this.queueSteps());
   }
 
   private run(): void {
+    const { link } = this;
     this.phase = 'waiting';
+    this.lateErrors.begin(link.name);
     try {
-      const result = this.lateErrors.begin(this.link.name, this.call);
-      if (result instanceof Promise) result.then(this.onResult, this.onError);
+      const input = link.takeInput();
+      const result = (this.functions[link.task.functionId] ??= functionOf(link.url, link.name))(input);
+      const isAsync = typeof (result as PromiseLike<unknown> | undefined)?.then === 'function';
+      if (isAsync) Promise.resolve(result).then(this.onResult, this.onError);
       else this.onResult(result);
     } catch (error) {
       this.onError(error);
     }
   }
-
-  private readonly call = (): unknown => {
-    const { link } = this;
-    const input = link.takeInput();
-    const result = (this.functions[link.task.functionId] ??= functionOf(link.url, link.name))(input);
-    return typeof (result as PromiseLike<unknown> | undefined)?.then === 'function' ? Promise.resolve(result) : result;
-  };
 
   private readonly onResult = (value: unknown): void => this.end(false, value);
   private readonly onError = (error: unknown): void => this.end(true, error);

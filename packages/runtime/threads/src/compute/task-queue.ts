@@ -12,10 +12,10 @@ import { type EncodedInput, InputEncoder } from './input-stream.ts';
 import { sharedNow } from './shared-clock.ts';
 import { INPUT_BYTES_MAX, type RingEntry, TaskRingWriter } from './task-ring.ts';
 import type { TaskFunction } from './thread-request.ts';
+import { TicketTable } from './ticket-table.ts';
 
 /** The approximate memory of a waiting task, apart from its input. */
 const TASK_BYTES = 1_024;
-const TICKET_MAX = 2 ** 31 - 1;
 const NO_BYTES = new Uint8Array(0);
 
 export interface Task extends RingEntry {
@@ -42,7 +42,8 @@ const fitsRing = ({ bytes, moved }: WorkBytes): boolean => moved.length === 0 &&
 export class TaskModule {
   readonly url: string;
   readonly functions: Map<string, TaskFunction> = new Map();
-  readonly inputs: InputEncoder = new InputEncoder();
+  /** An input that is likely to go straight to the ring is encoded there. */
+  readonly inputs: InputEncoder = new InputEncoder(() => (this.backlog.size === 0 ? this.ring.vacant() : undefined));
   readonly ring: TaskRingWriter<Task> = new TaskRingWriter();
   /** Cancelled tasks stay here until they reach the front. */
   readonly backlog: Queue<Task> = new Queue();
@@ -76,12 +77,11 @@ export class TaskQueue {
   /** The memory of those tasks. */
   bytes = 0;
   /** The tasks that are in a ring or on a thread, by ticket. */
-  readonly offered: Map<number, Task> = new Map();
+  readonly offered: TicketTable<Task> = new TicketTable();
   private readonly modules = new Map<string, TaskModule>();
   private readonly buffers = new InputBuffers();
   private functionCount = 0;
   private serial = 0;
-  private lastTicket = 0;
 
   moduleOf(url: string): TaskModule {
     let module = this.modules.get(url);
@@ -95,7 +95,7 @@ export class TaskQueue {
     let known = module.functions.get(name);
     if (known === undefined) module.functions.set(name, (known = { id: this.functionCount++, name }));
     let bytes = TASK_BYTES + input.bytes.length;
-    for (const { byteLength } of input.moved) bytes += byteLength;
+    if (input.moved.length > 0) for (const { byteLength } of input.moved) bytes += byteLength;
     this.unsettled++;
     this.bytes += bytes;
     module.unfinished++;
@@ -121,7 +121,8 @@ export class TaskQueue {
   /** @returns whether the task is in the ring, and not in the backlog */
   enqueue(task: Task, mayOffer: boolean): boolean {
     const { module, input } = task;
-    if (mayOffer && module.backlog.size === 0 && this.offer(task)) return true;
+    // A getter may submit a task while another input is being encoded into the ring.
+    if (mayOffer && module.backlog.size === 0 && !module.inputs.isEncoding && this.offer(task)) return true;
     if (input!.isBorrowed) task.input = { ...input!, bytes: this.buffers.copy(input!.bytes) };
     module.backlog.push(task);
     return false;
@@ -146,10 +147,11 @@ export class TaskQueue {
 
   /** Keeps a thread that is being terminated from claiming a task, which stays in its ring. @returns false if it is claimed */
   renewTicket(task: Task): boolean {
-    const ticket = this.nextTicket();
+    const ticket = this.offered.nextTicket();
     if (!task.module.ring.replaceTicket(task, ticket)) return false;
-    this.offered.delete(task.ticket);
-    this.offered.set((task.ticket = ticket), task);
+    this.offered.delete(task);
+    task.ticket = ticket;
+    this.offered.add(task);
     return true;
   }
 
@@ -165,7 +167,7 @@ export class TaskQueue {
   finish(task: Task): void {
     const { module } = task;
     task.input = undefined;
-    this.offered.delete(task.ticket);
+    if (task.ticket !== 0) this.offered.delete(task);
     module.unfinished--;
     module.inputs.release(task.announced);
   }
@@ -194,20 +196,13 @@ export class TaskQueue {
   private offer(task: Task): boolean {
     const input = task.input!;
     const isInline = fitsRing(input);
-    task.ticket = this.nextTicket();
+    task.ticket = this.offered.nextTicket();
     if (!task.module.ring.push(task, isInline ? input.bytes : NO_BYTES)) {
       task.ticket = 0;
       return false;
     }
     if (isInline) task.input = undefined;
-    this.offered.set(task.ticket, task);
+    this.offered.add(task);
     return true;
-  }
-
-  /** A long task may still have its ticket when the numbers wrap around. */
-  private nextTicket(): number {
-    do this.lastTicket = (this.lastTicket % TICKET_MAX) + 1;
-    while (this.offered.has(this.lastTicket));
-    return this.lastTicket;
   }
 }

@@ -20,6 +20,13 @@ const SLOTS = 1_024;
 /** Pages that no task has written take no memory. */
 const DATA_BYTES = 4 * INPUT_BYTES_MAX;
 
+/** The ring wraps around early once this much of its front is free, so that its memory stays in the CPU's cache. */
+const CACHED_BYTES = INPUT_BYTES_MAX;
+/** An input that may be larger is encoded elsewhere, and copied. */
+const VACANT_BYTES = INPUT_BYTES_MAX / 2;
+/** Up to this length, a loop copies faster than a view and a native call. */
+const SHORT_BYTES = 48;
+
 /** The number of slots written so far. It wraps around. */
 const TAIL = 0;
 const HEADER_WORDS = 32;
@@ -39,6 +46,12 @@ const ANNOUNCED = 4;
 const REVOKED = 0;
 
 const slotOf = (sequence: number): number => HEADER_WORDS + (sequence & (SLOTS - 1)) * SLOT_WORDS;
+
+function copy(source: Uint8Array, start: number, length: number, target: HostBytes, at: number): void {
+  if (length > SHORT_BYTES)
+    putBytes(target, length === source.length ? source : source.subarray(start, start + length), at);
+  else for (let index = 0; index < length; index++) target[at + index] = source[start + index]!;
+}
 
 /** What a thread needs to know about a task, apart from its input. */
 export interface TaskHeader {
@@ -86,6 +99,13 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
     return this.entries.size > 0 ? this.entries.peek() : undefined;
   }
 
+  /** Returns memory for the next input, which `push` then need not copy, or undefined if the ring is nearly full. */
+  vacant(): Uint8Array | undefined {
+    this.freeSlots();
+    const start = this.allocate(VACANT_BYTES);
+    return start < 0 ? undefined : new Uint8Array(this.memory, DATA_OFFSET + start, VACANT_BYTES);
+  }
+
   /**
    * Offers a task to the threads.
    *
@@ -93,16 +113,14 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
    * @returns false if the ring is full
    */
   push(entry: Entry, input: Uint8Array): boolean {
-    let start = this.allocate(input.length);
-    if (start < 0) {
-      this.freeSlots();
-      start = this.allocate(input.length);
-      if (start < 0) return false;
-    }
+    const isInPlace = input.length > SHORT_BYTES && input.buffer === this.memory;
+    const start = isInPlace ? input.byteOffset - DATA_OFFSET : this.allocate(input.length);
+    if (start < 0) return false;
     const { words, floats } = this;
     const slot = (entry.slot = slotOf(this.tail));
-    putBytes(this.data, input, start);
-    this.end = start + input.length;
+    if (!isInPlace) copy(input, 0, input.length, this.data, start);
+    // Aligned inputs are faster to encode.
+    this.end = (start + input.length + 7) & ~7;
     words[slot + SEQUENCE] = this.tail;
     words[slot + FUNCTION] = entry.functionId;
     words[slot + WANTS_BYTES] = entry.wantsBytes ? 1 : 0;
@@ -145,13 +163,21 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
 
   /** Returns the offset for the next input, or -1 if it has no slot or does not fit. */
   private allocate(length: number): number {
+    const start = this.findRange(length);
+    if (start >= 0) return start;
+    this.freeSlots();
+    return this.findRange(length);
+  }
+
+  private findRange(length: number): number {
     const { entries, end } = this;
     if (entries.size === 0) return 0;
     if (entries.size === SLOTS) return -1;
     const oldest = this.words[entries.peek().slot + START]!;
-    if (end < oldest) return end + length < oldest ? end : -1;
-    if (end + length <= DATA_BYTES) return end;
-    return length < oldest ? 0 : -1;
+    if (end < oldest) return end + length + 8 < oldest ? end : -1;
+    const fitsFront = length + 8 < oldest;
+    if (fitsFront && oldest >= CACHED_BYTES) return 0;
+    return end + length <= DATA_BYTES ? end : fitsFront ? 0 : -1;
   }
 }
 
@@ -199,7 +225,7 @@ export class TaskRingReader extends TaskRing {
     task.submittedAt = floats[(slot >> 1) + SUBMITTED_AT]!;
     task.announced = floats[(slot >> 1) + ANNOUNCED]!;
     task.inputLength = words[slot + LENGTH]!;
-    putBytes(task.input, this.data.subarray(start, start + task.inputLength), 0);
+    copy(this.data, start, task.inputLength, task.input, 0);
     return Atomics.compareExchange(words, slot + STATUS, ticket, -threadId) === ticket;
   }
 }
