@@ -71,6 +71,10 @@ function sizeWith(value: unknown, depth: number, before: number, most: number): 
 
 function sizeWithParts(value: object, depth: number, before: number, most: number): number {
   if (depth > PLAIN_DEPTH_MAX) throw NOT_PLAIN;
+  // Members measure a stored value at each put and get, and the checks below are slow to rule out.
+  if (value instanceof EncodedValue) return sizeWithInstance(partsOf(value), depth, before, most);
+  if (ArrayBuffer.isView(value) && Object.getPrototypeOf(value) === Uint8Array.prototype)
+    return before + value.byteLength;
   let size = before;
   if (!Array.isArray(value) && isRecord(value))
     for (const key of Object.keys(value)) size = sizeWith(value[key], depth + 1, size + WORD + key.length, most);
@@ -84,12 +88,12 @@ function sizeWithParts(value: object, depth: number, before: number, most: numbe
     for (const [key, item] of value) size = sizeWith(item, depth + 1, sizeWith(key, depth + 1, size, most), most);
   else if (isBuiltIn(value, ArrayBuffer)) size += value.byteLength;
   else if (ArrayBuffer.isView(value) && viewIndex(value) >= 0) size += value.byteLength;
-  else {
-    const { name, data } = partsOf(value);
-    size = sizeWith(data, depth + 1, size + name.length, most);
-  }
+  else size = sizeWithInstance(partsOf(value), depth, size, most);
   return size;
 }
+
+const sizeWithInstance = ({ name, data }: InstanceParts, depth: number, before: number, most: number): number =>
+  sizeWith(data, depth + 1, before + name.length, most);
 
 function partsOf(value: object): InstanceParts {
   try {

@@ -97,6 +97,15 @@ function copyOfCollection(collection: Map<unknown, unknown> | Set<unknown>, dept
 }
 
 function copyOfRecord(record: object, depth: number, walk: Walk): unknown {
+  if (walk.limits.parts !== Infinity) {
+    // Counting the keys of a wide record is much faster than copying it only to give up.
+    let { parts } = walk;
+    for (const _ in record) parts++;
+    if (parts > walk.limits.parts) {
+      walk.parts = parts;
+      return STOP;
+    }
+  }
   const copy: Record<string, unknown> = { ...record };
   for (const key in copy) {
     walk.bytes += WORD + key.length;

@@ -127,6 +127,16 @@ export function equalTags(expected: string, got: string): boolean {
 
 export function equalBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false;
+  let at = 0;
+  if (a.length >= WORDWISE_BYTES_MIN) {
+    const [one, other] = [viewOf(a), viewOf(b)];
+    for (const last = a.length - 4; at <= last; at += 4)
+      if (one.getInt32(at, true) !== other.getInt32(at, true)) return false;
+  }
+  for (; at < a.length; at++) if (a[at] !== b[at]) return false;
   return true;
 }
+
+/** Below this size, creating two views costs more than comparing four bytes at a time saves. */
+const WORDWISE_BYTES_MIN = 512;
+const viewOf = ({ buffer, byteOffset, length }: Uint8Array): DataView => new DataView(buffer, byteOffset, length);
