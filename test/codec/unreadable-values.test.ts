@@ -25,16 +25,18 @@ it.each(Object.entries(STORES))('a write on %s that finds one reports that it wa
 
   await expect(store.compareAndSet('set', { revision: 9 }, 0, PATIENT)).rejects.toMatchObject({ kind: 'invalid' });
   await expect(store.compareAndSet('set', { revision: 1 }, 'new', PATIENT)).rejects.toMatchObject({
-    kind: 'failed',
+    kind: 'outcome-unknown',
     data: { key: 'set', revision: 4 },
   });
-  await expect(store.compareAndDelete('deleted', { revision: 2 }, PATIENT)).rejects.toMatchObject({ kind: 'failed' });
+  await expect(store.compareAndDelete('deleted', { revision: 2 }, PATIENT)).rejects.toMatchObject({
+    kind: 'outcome-unknown',
+  });
   const success = [
     { kind: 'get', key: 'read' },
     { kind: 'put', key: 'written', value: 1 },
   ] as const;
   await expect(store.transaction({ success }, PATIENT)).rejects.toMatchObject({
-    kind: 'failed',
+    kind: 'outcome-unknown',
     data: { key: 'read', succeeded: true, revision: 6 },
   });
 
@@ -44,4 +46,26 @@ it.each(Object.entries(STORES))('a write on %s that finds one reports that it wa
     ['set', 'new'],
     ['written', 1],
   ]);
+});
+
+it.each(Object.entries(STORES))('a read on %s names its key, and a put rejects it', async (_engine, start) => {
+  await using system = await createSystem({ nodes: 'inline', handleSigterm: false, logLevel: 'fatal' });
+  using store = await start(system, { nodes: { a: 'main', b: 'main', c: 'main', d: 'main' }, storage: 'memory' });
+  await using _handle = store.handle;
+  isReadable = true;
+  await store.put('a', 1, PATIENT);
+  await store.put('b', new Retired(), PATIENT);
+  isReadable = false;
+
+  const unreadable = { code: 'TROUPE_FRAME_MALFORMED', data: { key: 'b' } };
+  await expect(store.get('b', PATIENT)).rejects.toMatchObject(unreadable);
+  await expect(store.range({}, PATIENT)).rejects.toMatchObject(unreadable);
+  const entries = store.entries({}, PATIENT);
+  expect((await entries.next()).value).toMatchObject({ key: 'a' });
+  await expect(entries.next()).rejects.toMatchObject(unreadable);
+
+  const fields = Object.fromEntries(Array.from({ length: 40 }, (_, n) => [`field${n}`, n]));
+  for (const value of [new Retired(), { first: new Retired(), ...fields }, { ...fields, last: new Retired() }])
+    await expect(store.put('c', value, PATIENT)).rejects.toMatchObject({ kind: 'invalid' });
+  expect(await store.get('c', PATIENT)).toBeNull();
 });

@@ -16,6 +16,8 @@ export interface ValueOptions {
   readonly root?: string;
   /** A byte to put before the value, such as the version of a stored form. Pass 1 as the `start` of `decodeValue`. */
   readonly prefix?: number;
+  /** Decodes a value with instances of registered classes once, to reject it if a class's `decode` function throws. */
+  readonly checksClasses?: boolean;
 }
 
 const BYTES_MAX = 2 ** 30;
@@ -36,12 +38,18 @@ let idleReader: Reader | undefined;
  * releases. Equal values can have different bytes, so use `isSameValue` to compare them.
  *
  * @throws TROUPE_VALUE_REFUSED if a message cannot carry the value, or if it holds a ref, or moved or shared memory.
+ * @throws TROUPE_FRAME_MALFORMED if `checksClasses` finds an instance that cannot be decoded.
  */
-export function encodeValue(value: unknown, { inspector, root = 'value', prefix }: ValueOptions): Uint8Array {
+export function encodeValue(value: unknown, options: ValueOptions): Uint8Array {
+  const { inspector, root = 'value', prefix, checksClasses = false } = options;
   const encoder = idleEncoders.get(inspector) ?? new Encoder({ inspector, maxBytes: BYTES_MAX });
   idleEncoders.set(inspector, undefined);
   try {
-    return encoder.encodeAlone(value, root, prefix);
+    const { instances } = encoder.rules;
+    const before = instances.count;
+    const bytes = encoder.encodeAlone(value, root, prefix);
+    if (checksClasses && instances.count !== before) decodeValue(bytes, prefix === undefined ? 0 : 1);
+    return bytes;
   } finally {
     idleEncoders.set(inspector, encoder);
   }
