@@ -195,12 +195,14 @@ describe.each([
     await group('abc').run(on, scenario, seed);
   });
 
-  it('corrects the members that have run the calls of an edited member with the old code', async () => {
+  it('does not start an edited member beside members with the old code', async () => {
     const { run, deploy } = group('abc');
     await run(free, async (world) => {
       await deploy(world, edited, 'c');
-      expect(await add(world, 'c', 100)).toBe(90);
-      expect(await settledTotals(world, 'abc')).toEqual([90, 90, 90]);
+      await expect(totalAt(world, 'c')).rejects.toMatchObject({ code: 'TROUPE_GROUP_MISMATCH' });
+      await add(world, 'a', 100);
+      await deploy(world, free, 'c');
+      expect(await settledTotals(world, 'abc')).toEqual([100, 100, 100]);
     });
   });
 
@@ -261,9 +263,10 @@ describe.each([
           code: 'TROUPE_STATE_DIFFERS',
           message: expect.stringContaining('Start the previous code'),
         });
-      await deploy(world, free, 'bc');
-      await deploy(world, edited, 'b');
       await world.stop('c');
+      await deploy(world, free, 'ab');
+      await world.sleep(2_000);
+      await deploy(world, edited, 'ab');
       await world.upgrade('c', async (setup) => {
         await currentDisk().remove('/data/c');
         return await main(edited, { join: true })(setup);

@@ -8,9 +8,15 @@ import * as raft from 'troupe/raft';
 import { expect, it } from 'vitest';
 import { mainOf as processMainOf, simulate } from '../services/fixtures/simulated.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
+import { metaOf } from './fixtures/builds.ts';
 
 type Any = any;
-type Code = { create(): Any; apply(state: Any, amount: number): unknown; query(state: Any, key: number): unknown };
+type Code = {
+  meta?: { url: string };
+  create(): Any;
+  apply(state: Any, amount: number): unknown;
+  query(state: Any, key: number): unknown;
+};
 
 const keys = deriveKeys({ nodes: [...'abcd'] }, 'test');
 const storage = { directory: '/data', create: true };
@@ -19,7 +25,7 @@ let definitions = 0;
 /** Returns the start-up code of a process that runs a whole group. */
 function mainOf(engine: string, code: Code, members = engine.endsWith('pbft') ? 'abcd' : 'abc') {
   const [kind, name] = engine.split(' on ') as [string, string];
-  const meta = { url: `${import.meta.url}?${definitions++}` };
+  const { meta = { url: `${import.meta.url}?${definitions++}` } } = code;
   const options = { nodes: replicas([...members], 'main'), storage, ...(name === 'pbft' && { keys }) };
   const { create: init, apply: write, query: read } = code;
   async function start(system: Any) {
@@ -161,7 +167,11 @@ it('a table that is too large to hash in one step stops after such an edit', asy
 
 it('a machine stops after such an edit, and continues after a rebuild, if it had no time to check its reads', async () => {
   const options = { reads: 600 };
-  expect(await run('a machine on raft', silent, edited, options)).toEqual({ answer: 'stopped', hasStopped: true });
+  const [before, after] = [silent, edited].map((code) => ({
+    ...code,
+    meta: metaOf('Group', { apply: `${code.apply}` }),
+  })) as [Code, Code];
+  expect(await run('a machine on raft', before, after, options)).toEqual({ answer: 'stopped', hasStopped: true });
   expect(await run('a machine on raft', cached, rebuilt(cached), options)).toEqual({ answer: 600, hasStopped: false });
 });
 

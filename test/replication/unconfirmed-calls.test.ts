@@ -131,7 +131,7 @@ describe.each([
     });
   });
 
-  it('is restored by the previous code after a power loss, one member at a time', async () => {
+  it('is restored by the previous code after a power loss', async () => {
     const { run, deploy } = group('abc');
     await run(free, async (world) => {
       await addOnBothSides(world);
@@ -139,10 +139,8 @@ describe.each([
       await world.sleep(2_000);
       for (const name of 'abc') world.kill(name, { powerLoss: true });
       await deploy(world, edited);
-      for (const name of 'cab') {
-        expect([200, DIFFERS]).toContain(await outcomeAt(world, name));
-        await deploy(world, free, name);
-      }
+      for (const name of 'cab') expect([200, DIFFERS]).toContain(await outcomeAt(world, name));
+      await deploy(world, free);
       expect(await settledTotals(world, 'abc')).toEqual([200, 200, 200]);
     });
   });
@@ -247,17 +245,20 @@ describe.each([
   });
 
   it('does not answer from calls of other code while the member that ran them is down', async () => {
-    const { run, deploy } = group('abc');
+    const { run, deploy, main } = group('abc');
     await run(free, async (world) => {
       await world.stop('b');
       await world.stop('c');
       await add(world, 'a', 100);
-      // The source dies as soon as its call has reached another member.
+      // The source replays its call first, and dies as soon as that has reached another member.
+      let runs = 0;
       const fatal: Handlers[string] = (state, amount) => {
-        if (world.status('a') === 'up') void world.sleep(0).then(() => world.status('a') === 'up' && world.kill('a'));
+        if (++runs === 2) void world.sleep(0).then(() => world.status('a') === 'up' && world.kill('a'));
         return (state.total += amount - 10);
       };
+      await world.stop('a');
       await deploy(world, { add: fatal }, 'bc');
+      await world.upgrade('a', main({ add: fatal })).catch(() => {});
       await world.sleep(5_000);
       for (const member of 'bc') expect(await outcomeAt(world, member)).toBe(DIFFERS);
       await world.start('a');

@@ -158,6 +158,9 @@ export function write({ state, out, program: { code, hosts } }: Step, base: Stor
   out.persist('log', record);
 }
 
+/** By state: the writes that have run again since it was last saved. A state must be plain data, and these are not stored. */
+export const replayedWrites = new WeakMap<Stored, Set<string>>();
+
 export function fold(writes: AnyTable, durable: Stored | undefined, record: LogRecord): Stored {
   if (record.format !== ENCODED_FORMAT) mustHaveFormat(record);
   const stored =
@@ -167,6 +170,8 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
   if (record.index < stored.records) return stored;
   stored.records++;
   stored.incarnation = record.incarnation;
+  const replayed = (record.saved === undefined && replayedWrites.get(stored)) || new Set<string>();
+  replayedWrites.set(stored, replayed);
   if (record.saved !== undefined)
     return Object.assign(stored, decodeValue(record.saved), { unsaved: undefined, difference: undefined });
   for (const { from, incarnation, oldest, calls, results } of record.writes) {
@@ -174,6 +179,7 @@ export function fold(writes: AnyTable, durable: Stored | undefined, record: LogR
     const context = { self: stored.self, nodes: [...stored.nodes], from };
     const replies: HandlerReply[] = [];
     for (const call of calls) session.replies.set(call.sequence, runWrite(writes, stored, call, context, replies));
+    for (const { handler } of calls) replayed.add(handler);
     // The results after a replay that differed rest on the wrong state, so the previous code need not repeat them.
     if (results !== undefined && record.reported === undefined && results !== checksumOfResults(replies))
       stored.difference ??= { index: record.index };

@@ -1,7 +1,16 @@
 /** Builds a core from handlers that members call on each other, and from generators that make those calls. */
 import { assertOption, type Core, type Event, type NodeId, sortedIds, type Ticks } from '@troupe/protocol';
 import { copyValue, needsNoCopies } from '@troupe/protocol/internal';
-import { beginIncarnation, fold, initialStore, onCalls, onSave, rebuiltStore, write } from './callee.ts';
+import {
+  beginIncarnation,
+  fold,
+  initialStore,
+  onCalls,
+  onSave,
+  rebuiltStore,
+  replayedWrites,
+  write,
+} from './callee.ts';
 import {
   addCausedTask,
   needsPeriods,
@@ -163,11 +172,15 @@ export function protocol<
   const core: OwnCore = {
     name,
     rejectsOlderCopy: true,
-    init: (options, durable) =>
-      memberState(
+    init(options, durable) {
+      const state = memberState(
         options,
         (copyValue(durable) as Stored | undefined) ?? initialStore(groupOf(options), init(groupOf(options))),
-      ),
+      );
+      const replayed = durable && replayedWrites.get(durable);
+      if (replayed !== undefined) replayedWrites.set(state, replayed);
+      return state;
+    },
     fold: (durable, record) => fold(program.writes, durable, record),
     step(state, event, out) {
       const step: Step = { program, state, now: event.now, out, outbox: new Map(), answers: [], deferred: undefined };

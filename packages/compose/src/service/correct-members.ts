@@ -86,24 +86,20 @@ class Corrector {
     const { score } = own;
     const [hold, previous] = [own.isHolding ? this.#hold : undefined, this.#scores];
     this.#scores = [own, ...peers].map((each) => each.score);
-    const isWrong = (member: Status): boolean => spansEdit(member, this.#edits.values());
+    const isWrong = (member: Status): boolean => member.edited !== undefined || spansEdit(member, this.#edits.values());
     // An absent member may have missed nothing.
     const absent = others.filter((id) => peers.every((peer) => peer.id !== id));
     const isComplete = absent.length === 0;
     const waited = this.#now - (hold?.since ?? 0);
-    const isUnchecked = own.unchecked.some((change) => peers.every((peer) => !peer.reproduced.includes(change)));
-    const mustReject = isWrong(own) || (isUnchecked && !isComplete);
-    // Before it rejects calls, a member follows any that answers them.
-    const isBetter = (peer: Status): boolean =>
-      peer.score < score || isWrong(own) || (mustReject && waited >= ABSENCE_MAX.reject);
+    const isBetter = (peer: Status): boolean => peer.score < score || isWrong(own);
     const better = peers
       .filter((peer) => !isWrong(peer) && isBetter(peer))
       .sort((a, b) => a.score - b.score || b.writes - a.writes);
     const isReplaying = [own, ...peers].some((each) => each.isReplaying);
     const source = better.find((peer) => !peer.isHolding && !peer.isReplaying && (peer.score === 0 || !isReplaying));
     if (source === undefined ? isReplaying : await this.#follow(own, source, previous[0] === score)) return;
-    if (mustReject) {
-      const problem = isWrong(own) ? editProblem(own.id, absent) : absenceProblem(own.id, absent);
+    if (isWrong(own)) {
+      const problem = editProblem(own.id, absent);
       if (waited >= ABSENCE_MAX.reject || (isComplete && better.length === 0))
         await this.#ask(own.id, { kind: 'missed-reject', problem });
       return;
@@ -213,7 +209,4 @@ class Corrector {
 }
 
 const editProblem = (member: string, absent: readonly string[]): string =>
-  `The member ${member} has run calls that it had missed with edited code, and no member has their right outcome${absent.length > 0 ? `, unless ${absent.join(' or ')} has` : ''}. Nothing was lost. Start every member with the previous code, and stop them cleanly once they have caught up. To accept the outcome of the code that runs now, start one member once with storage.replayLog.`;
-
-const absenceProblem = (member: string, absent: readonly string[]): string =>
-  `The member ${member} has missed calls that were made with other code, and cannot compare its state with ${absent.join(' or ')}. Nothing was lost. Start the other members, or start this one with the previous code. To accept its own outcome, start it once with storage.replayLog.`;
+  `The member ${member} has run calls that it had missed with edited code, and no member has their right outcome${absent.length > 0 ? `, unless ${absent.join(' or ')} has` : ''}. Nothing was lost. Stop all members. Start every member with the previous code, and stop them cleanly once they have caught up. To accept the outcome of the code that runs now, start one member once with storage.replayLog.`;

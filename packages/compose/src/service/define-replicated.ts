@@ -11,14 +11,13 @@ import {
   createdOnFirstUse,
   type RequestOptions,
   type ServiceAttachOptions,
-  type ServiceSettings,
   type ServiceStartOptions,
 } from '@troupe/service-kit';
 import { guarded, has } from '../core/handlers.ts';
 import type { HandlerReply } from '../core/outcome.ts';
 import { tableOf } from '../core/replicated.ts';
 import type { Asking, ProtocolService } from './ask.ts';
-import { defineProtocol, type HandlerShape, IS_BYZANTINE } from './define-protocol.ts';
+import { defineProtocol, type HandlerShape, IS_BYZANTINE, type ProtocolSettings } from './define-protocol.ts';
 import { machineOf } from './machine.ts';
 import { tableClient } from './table-client.ts';
 
@@ -54,7 +53,7 @@ interface Settings<S extends HandlerShape> {
   raft: Partial<raft.RaftSettings>;
   paxos: paxos.PaxosDefinitionSettings;
   pbft: pbft.PbftDefinitionSettings;
-  broadcast: ServiceSettings<S, unknown>;
+  broadcast: ProtocolSettings<S, unknown>;
 }
 
 const PROTOCOLS = {

@@ -3,18 +3,21 @@
  *
  * Such members exchange only calls, and any member's state is valid for the calls that it contains. A member that has run
  * missed calls therefore takes the state of one that has not, if the two differ. `correct-members.ts` carries the state.
- * A call is *missed* if it was made before the member's start, or under other source text. The text alone would not show
- * an edit to a helper or a constant.
+ * A call is *missed* if it was made before the member's start, or names another fingerprint. The fingerprint alone would
+ * not show a change of the environment.
  *
  * Until then the member *holds*: it delays its replies and takes no checkpoint, so that other code can still run the calls.
  *
- * If all members have missed calls, only their own logs can show an edit. A member therefore keeps its log at a stop while
+ * It never answers from its own outcome of a call with another fingerprint.
+ *
+ * If all members have missed calls, only their own logs can show any other change. A member therefore keeps its log at a stop while
  * an absent peer lacks part of it, and reports at its next start whether the outcome has changed.
  */
 import type { Context } from '@troupe/actors';
 import { CoreProblems } from '@troupe/actors/internal';
 import { isTroupeError, type TroupeError } from '@troupe/protocol';
 import { markFinal } from '@troupe/protocol/internal';
+import { isEdited } from '@troupe/replication/internal';
 import { type ClientHost, clientHost, createError } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes } from '@troupe/state-machine';
@@ -23,7 +26,7 @@ import { tableContext } from '../core/table/table-context.ts';
 import { type Delivered, type HostedTable, seedOf, type TableLayer } from '../core/table/table-layer.ts';
 import { restoredTable, writesOf } from '../core/table/table-state.ts';
 import { fitsIn } from '../core/table/values.ts';
-import { type Doubt, type Missed, missedIn, writeMissed } from './missed-record.ts';
+import { type Doubt, type Edit, type Missed, missedIn, writeMissed } from './missed-record.ts';
 import { type Copy, callsAfter, type Latest, latestCalls, type Page, StateCopies } from './state-copies.ts';
 import { areEqual } from './table-digest.ts';
 
@@ -57,20 +60,17 @@ export interface MissedReply extends Doubt, Page {
   /** If so, it has more calls than `writes`, and may yet find an edit. */
   readonly isReplaying: boolean;
   readonly isHolding: boolean;
-  /** The handlers under other source text for which it holds, and which its own replay has not checked. */
-  readonly unchecked: readonly Change[];
-  /** The handlers under other source text whose calls have kept their outcome in its replay. */
-  readonly reproduced: readonly Change[];
+  /** A handler with which it has run a call of other code. Its state is then no source. */
+  readonly edited?: string | undefined;
+  /** Release 0.8 needs this list. */
+  readonly reproduced: readonly never[];
   readonly needsCheckpoint: boolean;
   /** Whether a copy of the state takes only a moment. Only the member's own process learns it. */
   readonly isSmall?: boolean;
 }
 
-/** Names the source text that has made a call, the text that runs it, and its handler. */
-type Change = `${number} ${number} ${string}`;
-
 interface Hold {
-  readonly unchecked: Set<Change>;
+  edited?: string;
   /** Set while calls are rejected. */
   problem?: string;
 }
@@ -85,7 +85,7 @@ interface Attempt {
   taken?: { readonly doubt: Doubt; readonly count: number; readonly isEqual: boolean };
 }
 
-/** A call under other source text outweighs any number of calls that were merely late. */
+/** A call of other code outweighs any number of calls that were merely late. */
 const SCORE = { late: 1, edited: 2 ** 26 } as const;
 const SMALL_BYTES = 1 << 19;
 /** The time of a call says nothing if it is further in the future than this. @units milliseconds */
@@ -99,6 +99,7 @@ export interface MissedSetup {
   readonly state: TableLayer['State'];
   readonly store: OpenStore | undefined;
   readonly name: string;
+  fingerprintOf(handler: string): number | undefined;
   /** Whether the member has run its next call before. The replay check covers such a call. */
   isReplaying(): boolean;
   /** Whether the log holds data that a snapshot omits. */
@@ -124,9 +125,8 @@ export class MissedCalls {
   #attempt: Attempt | undefined;
   /** By origin: the calls that were made after the start. They start no hold, because only a wrong clock makes them late. */
   readonly #current = new Map<string, NextCall>();
-  readonly #reproduced = new Set<Change>();
-  /** The source text of the last replayed call, if it is another. */
-  #replayedSource: number | undefined;
+  /** The code of the last replayed call that had other code. */
+  #replayedCode: Edit['previous'];
   /** The index of the last checkpoint. The broadcast ignores a second one with the same index. */
   #checkpointAt = 0;
   /** The index at which `followsCheckpoint` was last true. That checkpoint may fail. */
@@ -175,28 +175,28 @@ export class MissedCalls {
    */
   followsCheckpoint(delivered: Delivered): boolean {
     const editedAt = this.#stored.edit?.time;
-    if (editedAt === undefined || this.#hold !== undefined) return false;
+    const isForeign = this.#isForeign(delivered);
+    if ((editedAt === undefined && !isForeign) || this.#hold !== undefined) return false;
     const { state, isReplaying, needsLog } = this.#setup;
     const { index = 0 } = state;
-    const holds = this.#isLate(delivered) && !this.#isCurrent(delivered);
+    const holds = isForeign || (this.#isLate(delivered) && !this.#isCurrent(delivered));
     const isDue = Number.isFinite(this.#editPosition)
       ? !holds || this.#isLogMixed
-      : holds && delivered.time <= editedAt;
+      : isForeign || (holds && delivered.time <= (editedAt as number));
     if (!isDue || index <= Math.max(this.#checkpointAt, this.#requestedAt) || isReplaying() || needsLog()) return false;
     this.#requestedAt = index;
     return true;
   }
 
   onCall(delivered: Delivered): void {
-    const { table, state, store, isReplaying, onHeld } = this.#setup;
-    const { source = table.code, time, call } = delivered;
-    const change: Change | undefined = source === table.code ? undefined : `${source} ${table.code} ${handlerOf(call)}`;
+    const { state, store, isReplaying, onHeld } = this.#setup;
+    const { fingerprint = 0, time, call } = delivered;
+    const isForeign = this.#isForeign(delivered);
     const isReplayed = isReplaying();
-    if (isReplayed) this.#replayedSource = change === undefined ? undefined : source;
-    if (isReplayed && change !== undefined) this.#reproduced.add(change);
+    if (isReplayed && isForeign) this.#replayedCode = [handlerOf(call), fingerprint];
     const isLate = !isReplayed && this.#isLate(delivered);
-    const weight = change !== undefined && !isReplayed ? SCORE.edited : isLate ? SCORE.late : 0;
-    const holds = isLate && !this.#isCurrent(delivered);
+    const weight = isForeign && !isReplayed ? SCORE.edited : isLate ? SCORE.late : 0;
+    const holds = weight === SCORE.edited || (isLate && !this.#isCurrent(delivered));
     this.#attempt?.calls.push({ ...delivered, weight, holds });
     if (weight === 0) return;
     let { span } = this.#doubt;
@@ -206,7 +206,7 @@ export class MissedCalls {
       span = undefined;
     }
     if (holds && this.#hold !== undefined && !store?.replaysLog) {
-      if (change !== undefined && !this.#reproduced.has(change)) this.#hold.unchecked.add(change);
+      if (isForeign) this.#hold.edited ??= handlerOf(call);
       span = [Math.min(time, span?.[0] ?? time), Math.floor(this.#host.wall())];
     }
     this.#doubt = { score: this.score + weight, span };
@@ -217,14 +217,16 @@ export class MissedCalls {
    * Called when the replay has reached a stop that kept the log, and the state is that of the stop.
    *
    * @param stopTime set if a peer lacked calls at that stop
-   * @param isEdited whether the replay had given another state
+   * @param hasChanged whether the replay had given another state
    */
-  onSettled(stopTime: number | undefined, isEdited: boolean): void {
+  onSettled(stopTime: number | undefined, hasChanged: boolean): void {
     const { score, span, edit } = this.#stored;
-    if (stopTime !== undefined && isEdited) this.#editPosition = writesOf(this.#setup.state);
-    if (isEdited) this.#reproduced.clear();
-    if (stopTime !== undefined && (isEdited || stopTime === edit?.time))
-      this.#stored = { ...this.#stored, edit: isEdited ? { time: stopTime, from: this.#replayedSource } : undefined };
+    if (stopTime !== undefined && hasChanged) this.#editPosition = writesOf(this.#setup.state);
+    if (stopTime !== undefined && (hasChanged || stopTime === edit?.time))
+      this.#stored = {
+        ...this.#stored,
+        edit: hasChanged ? { time: stopTime, previous: this.#replayedCode } : undefined,
+      };
     // A rebuilt store has no results to show that its calls are replayed.
     this.#release(this.#hold === undefined ? this.#doubt : { score, span });
   }
@@ -315,7 +317,12 @@ export class MissedCalls {
   }
 
   get #isRolledBack(): boolean {
-    return this.#stored.edit?.from === this.#setup.table.code;
+    const [handler, fingerprint] = this.#stored.edit?.previous ?? [];
+    return handler !== undefined && this.#setup.fingerprintOf(handler) === fingerprint;
+  }
+
+  #isForeign({ call, fingerprint }: Delivered): boolean {
+    return isEdited(fingerprint, this.#setup.fingerprintOf(handlerOf(call)));
   }
 
   #isLate({ time }: Delivered): boolean {
@@ -337,8 +344,8 @@ export class MissedCalls {
       nextCall: [state.nonce ?? 0, state.next],
       isReplaying: isReplaying(),
       isHolding: this.#hold !== undefined,
-      unchecked: [...(this.#hold?.unchecked ?? [])],
-      reproduced: isReplaying() ? [] : [...this.#reproduced],
+      edited: this.#hold?.edited,
+      reproduced: [],
       needsCheckpoint: isDue && this.#hold === undefined && !isReplaying(),
     };
   }
@@ -382,7 +389,7 @@ export class MissedCalls {
 
   #beginHold(position: number | undefined): Hold {
     this.#write(position);
-    return (this.#hold = { unchecked: new Set() });
+    return (this.#hold = {});
   }
 
   #confirm(doubt: Doubt): void {

@@ -24,8 +24,8 @@ export interface Missed extends Doubt {
 /** A stop after which the member's code gave its log another outcome, while a peer lacked part of that log. */
 export interface Edit {
   readonly time: number;
-  /** The checksum of the source text before the stop, if the edit has changed it. */
-  readonly from?: number | undefined;
+  /** A handler of the log and its fingerprint before the stop, if the edit has changed that. */
+  readonly previous?: readonly [handler: string, fingerprint: number] | undefined;
 }
 
 export const missedName = (path: readonly string[]): string => ['missed', ...path].join('/');

@@ -6,8 +6,6 @@ export interface StateMark {
   readonly hash: StateHash;
   /** The last position after which a read may have changed the state. */
   readonly readAt: number;
-  /** The hash of the source text that ran the commands. It is absent if reads are known to change the state. */
-  readonly code?: number | undefined;
 }
 
 /** A replay at the position of a mark. */
@@ -15,14 +13,15 @@ export interface Replayed {
   /** The position of the snapshot at which it began. That snapshot has the effects of all earlier reads. */
   readonly from: number;
   readonly hash: StateHash;
-  readonly code: number;
 }
 
-/**
- * Whether commands have had another effect than at first. If unchecked reads may be the cause, the source text decides,
- * because no checked read has changed the state. Other text alone never counts.
- */
-export function contradicts(replayed: Replayed, { hash, readAt, code }: StateMark): boolean {
-  if (outlinesDiffer(replayed.hash, hash)) return true;
-  return statesDiffer(replayed.hash, hash) && (readAt < replayed.from || (code ?? replayed.code) !== replayed.code);
+/** Whether commands have had another effect than at first, and no read can be the cause. */
+export function contradicts(replayed: Replayed, { hash, readAt }: StateMark): boolean {
+  return outlinesDiffer(replayed.hash, hash) || (statesDiffer(replayed.hash, hash) && readAt < replayed.from);
+}
+
+/** Whether a replay has reached the recorded state, as far as the hashes show. A read is no excuse for a difference. */
+export function reproduces(replayed: StateHash | undefined, { hash }: StateMark): boolean {
+  if (replayed?.exact !== undefined && hash.exact !== undefined) return replayed.exact === hash.exact;
+  return replayed !== undefined && !statesDiffer(replayed, hash);
 }

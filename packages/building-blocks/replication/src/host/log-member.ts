@@ -15,9 +15,11 @@ import { MemberDigests } from '../checks/member-digests.ts';
 import { memoryOf } from '../checks/member-memory.ts';
 import { releaseMarker } from '../checks/release-mark.ts';
 import { type StateHash, stateHashOf } from '../checks/state-hasher.ts';
+import { PostponedSnapshot } from '../checks/state-samples.ts';
 import { PeriodicCheck } from '../checks/whole-state.ts';
+import type { ProgramCode } from '../edits/program-code.ts';
 import { type MemberState, memberMachine } from '../member-machine.ts';
-import { MachineHost } from './machine-host.ts';
+import { type Engine, MachineHost } from './machine-host.ts';
 
 type State = MemberState<unknown, unknown>;
 
@@ -35,17 +37,23 @@ interface SnapshotReply {
   readonly status?: { readonly snapshot: number; readonly diskFailure: string | null };
 }
 
-/**
- * Returns the `companion` of a member that runs `logMachine`.
- *
- * @param progressOf returns the core's last applied position, and the last one in its log
- */
-export function logChecks(
-  protocol: string,
+/** @internal What differs between Raft and Paxos. */
+export interface LogEngine<Options, Core> {
+  readonly protocol: string;
+  locationIn(options: Options): StoreLocation | null;
+  /** Returns the core's last applied position, and the last one that it can replay. */
+  progressOf(core: Core): readonly [applied: number, last: number];
+  /** Returns the last position in its log. */
+  lastIn(core: Core): number;
+  votersIn(core: Core): readonly string[];
+  isWitness?(core: Core): boolean;
+}
+
+/** Returns the `companion` of a member that runs `logMachine`. */
+export function logChecks<Options, Core>(
   machine: AnyMachine,
-  locationIn: (options: never) => StoreLocation | null,
-  progressOf: (core: never) => readonly [applied: number, last: number],
-  isWitness: (core: never) => boolean = () => false,
+  code: ProgramCode,
+  { protocol, locationIn, progressOf, lastIn, votersIn, isWitness }: LogEngine<Options, Core>,
 ): (ctx: Context, start: Start, running: RunningMachine, core?: unknown) => Companion {
   return (ctx, start, running, core) => {
     const { self, nodes } = start.options;
@@ -59,7 +67,10 @@ export function logChecks(
         const [applied, last] = progressOf(core as never);
         return applied >= Math.min(last, lastAtStart);
       },
-      isWitness: () => isWitness(core as never),
+      isWitness: () => isWitness?.(core as never) ?? false,
+      code,
+      peers: { name, self, isClustered: start.peersKey !== undefined, voters: () => votersIn(core as never) },
+      lastAtStart: lastIn(core as never),
     });
     const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
     const digests = new MemberDigests({ host: clientHost(ctx), name, self, rank, machine, store, state, member });
@@ -67,6 +78,7 @@ export function logChecks(
     const early = machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot);
     const markRelease = releaseMarker(store, ({ data }: CommittedCommand) => isBlock(data) && hasTrailer(data));
     return {
+      excludes: member.gate?.excludes,
       answer(request: CheckRequest | undefined) {
         switch (request?.kind) {
           case 'list-problems':
@@ -123,7 +135,7 @@ function hostOf(
   machine: AnyMachine,
   running: RunningMachine,
   store: OpenStore | undefined,
-  core: { hasReplayed(): boolean; isWitness(): boolean },
+  core: Pick<Engine<State>, 'hasReplayed' | 'isWitness' | 'code' | 'peers' | 'lastAtStart'>,
 ): readonly [MachineHost<State>, attach: () => void] {
   const current = () => running.state?.() as State;
   const snapshots = snapshotsOf(memberMachine(machine, {}) as never, machine);
@@ -138,6 +150,7 @@ function hostOf(
     store,
     versions: versionsOf(machine),
     snapshots: machine,
+    findsLocalPeers: true,
     allowsOverlap: machine.snapshotInTurns === undefined || isPaged(machine) || !!hooksOf(machine).finishScans,
     state: () => current().inner.inner,
     position: () => current().index,
@@ -170,9 +183,11 @@ function hostOf(
   if (hasher === undefined) return [member, attach];
   const periodic = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
   function* addWholeState(): Work<void> {
+    if (member.replay?.isUnproven) throw new PostponedSnapshot('keeps its log until its replay has been checked');
     current().whole = yield* scans.run(periodic.wholeStateFor(current().inner.inner));
   }
   running.beforeSnapshot = () => {
+    if (member.replay?.isUnproven) return addWholeState();
     // A stop has its own check, which skips a large state.
     if (member.isStopping && !periodic.isIncomplete && !current().wasWhole) return undefined;
     if (!periodic.isDue(current().inner.inner)) return undefined;
@@ -181,7 +196,8 @@ function hostOf(
   };
   running.onIndexApplied = () => {
     checked = undefined;
-    member.onResult(current().resultHash ?? 0);
+    const { resultHash = 0, index, hasRun } = current();
+    member.onResult(resultHash, index, hasRun);
   };
   running.readySnapshot = () => (checked?.index === current().index ? checked.data : undefined);
   return [member, attach];

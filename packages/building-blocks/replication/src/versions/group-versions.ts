@@ -7,10 +7,11 @@ import {
   mustHaveVersion,
   type Versions,
 } from '@troupe/state-machine/internal';
+import { describeConflict, editsBetween } from '../edits/code-claim.ts';
 import { switchOf } from '../member-machine.ts';
 import { Upgrade, type UpgradeOptions } from './upgrade.ts';
 import { VersionGate } from './version-gate.ts';
-import { answersIn, type Reports } from './version-report.ts';
+import { answersIn, type Reports, type VersionReport } from './version-report.ts';
 import { POLL_MILLISECONDS, stoppedIn, type VersionedGroup, VersionSurvey } from './version-survey.ts';
 
 /** The versions of one member. */
@@ -120,11 +121,11 @@ export class GroupVersions implements Upgradable {
   }
 
   /**
-   * Checks that this program can run the group's version, and gives a new group the latest one.
+   * Checks that this program has the code of the running members and the group's version, and gives a new group the latest one.
    *
    * @param local the members of this process, including those that have yet to join
    * @param hasPeers whether other processes run members. Otherwise loading the stores has checked everything.
-   * @throws (rejects) TROUPE_VERSION_MISSING
+   * @throws (rejects) TROUPE_VERSION_MISSING, TROUPE_GROUP_MISMATCH
    */
   async start(local: readonly string[], hasPeers: boolean): Promise<void> {
     const survey = this.#survey;
@@ -137,6 +138,7 @@ export class GroupVersions implements Upgradable {
     for (const deadline = host.now() + FOUNDING.wait; ; await host.sleep(POLL_MILLISECONDS)) {
       const reports = await survey.quick();
       this.#mustHaveCode(reports);
+      if (hasPeers) await this.#mustShareCode(reports);
       // A party does not wait for the others to start.
       const isAlone = this.#group.hasRoster && answersIn(reports).length < survey.quorumOf(reports);
       if (!hasVersions || survey.running !== undefined || isAlone || host.now() >= deadline) break;
@@ -144,10 +146,37 @@ export class GroupVersions implements Upgradable {
     if (hasVersions) this.#foundLater();
   }
 
-  /** Checks this program before it adds a member. @throws (rejects) TROUPE_VERSION_MISSING */
+  /** Checks this program before it adds a member. @throws (rejects) TROUPE_VERSION_MISSING, TROUPE_GROUP_MISMATCH */
   async mustRunGroupVersion(): Promise<void> {
-    await this.#survey.quick();
+    const reports = await this.#survey.quick();
     if (this.#survey.running !== undefined) mustHaveVersion(this.#versions, this.#survey.running);
+    await this.#mustShareCode(reports);
+  }
+
+  /** The `CodeGate` of each local member keeps it apart meanwhile. A party has none, so any edit counts. */
+  async #mustShareCode(quorum: Reports): Promise<void> {
+    const survey = this.#survey;
+    const { code, hasRoster } = this.#group;
+    if (!code?.isKnown) return;
+    const [local] = answersIn(new Map([...quorum].filter(([id]) => survey.local.includes(id))));
+    const own = { running: null, latest: this.#versions.latest, ...local, code: code.all };
+    const generation = hasRoster ? 0 : Math.max(1, own.generation ?? 0);
+    // The quorum may consist of edited members that have just started.
+    const asksAll = !hasRoster && !own.generation;
+    const asks = Array.from(quorum, async ([id, known]) => {
+      const report = asksAll && known instanceof Error ? await survey.reportOf(id, { kind: 'version' }) : known;
+      const isRival = !(report instanceof Error) && (report.generation ?? 0) >= generation;
+      return isRival && editsBetween(own, report).length > 0 ? [[id, report] as [string, VersionReport]] : [];
+    });
+    const rival = (await Promise.all(asks)).flat()[survey.faults];
+    if (rival === undefined) return;
+    const { name } = survey.lifetime;
+    const { problem, sameAs } = describeConflict(code, own, rival);
+    throw createError('TROUPE_GROUP_MISMATCH', `Cannot start '${name}'. ${problem}`, {
+      name,
+      member: rival[0],
+      sameAs,
+    });
   }
 
   #mustHaveCode(reports: Reports): void {

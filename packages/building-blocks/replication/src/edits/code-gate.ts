@@ -1,0 +1,212 @@
+/**
+ * Keeps members with different code apart, also if they start at the same moment or on two sides of a partition.
+ *
+ * A member that starts exchanges no message with a peer until they have compared their fingerprints. Every quorum therefore has
+ * one code. A member whose store names other code also waits for a majority with its own, and stops if it meets a member that
+ * runs the previous code. Once a majority has accepted an edit, it is the members with the previous code that stop.
+ */
+import type { Context } from '@troupe/actors';
+import { CoreProblems } from '@troupe/actors/internal';
+import { markFinal } from '@troupe/protocol/internal';
+import {
+  type Cancel,
+  type ClientHost,
+  clientHost,
+  createError,
+  findMembers,
+  type GroupName,
+} from '@troupe/service-kit';
+import type { OpenStore } from '@troupe/service-kit/internal';
+import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
+import { askCheck, type CheckedMember } from '../checks/check-messages.ts';
+import { isReport, type VersionReport, type VersionRequest } from '../versions/version-report.ts';
+import { type CodeClaim, describeConflict, editsBetween } from './code-claim.ts';
+import { type Code, editedKeys, type ProgramCode } from './program-code.ts';
+
+/** @internal A member's group, as its core knows it. */
+export interface Peers {
+  readonly name: GroupName;
+  readonly self: string;
+  /** Whether other processes run members. */
+  readonly isClustered: boolean;
+  /** The members that form quorums. */
+  voters(): readonly string[];
+  /** How many members may lie. */
+  faults?(): number;
+}
+
+interface Setup {
+  readonly peers: Peers;
+  readonly code: ProgramCode;
+  readonly store: OpenStore | undefined;
+  /** The names in `uses` that lead to a table. */
+  readonly path: readonly string[];
+  /** Whether the members of one process must compare too, to learn each other's `oldUpTo`. */
+  readonly hasOldLog: boolean;
+  claim(): CodeClaim;
+  onPeer(claim: CodeClaim): void;
+}
+
+/** The code with which the member has last been part of its group. */
+interface Stored {
+  readonly format: number;
+  readonly code: Code;
+  readonly generation: number;
+}
+
+const FORMAT = 1;
+const ASK = { timeout: 1_000 } as const;
+/** The pause between two rounds of requests doubles. @units milliseconds */
+const PAUSE = { min: 5, max: 1_000 } as const;
+/** A member reports nothing and keeps running for this long, so that `start` can reject first. @units milliseconds */
+const GRACE = 3_000;
+
+/** @internal */
+export class CodeGate {
+  /** See `CodeClaim.generation`. */
+  generation = 0;
+  /** Absent if the member need not compare. See `Companion.excludes`. */
+  readonly excludes: ((peer: string) => boolean) | undefined;
+  readonly #ctx: Context;
+  readonly #host: ClientHost;
+  readonly #setup: Setup;
+  readonly #name: string;
+  readonly #problems: CoreProblems;
+  readonly #stored: Stored | undefined;
+  readonly #isEdited: boolean;
+  readonly #startedAt: number;
+  readonly #equal = new Map<string, CodeClaim>();
+  readonly #differing = new Map<string, CodeClaim>();
+  #pause = 0;
+  /** Set from when a round is scheduled until it has ended. */
+  #cancelRound: Cancel | undefined;
+  #failure: string | undefined;
+  #isStopped = false;
+
+  constructor(ctx: Context, setup: Setup) {
+    const { peers, code, store, path, hasOldLog } = setup;
+    this.#ctx = ctx;
+    this.#host = clientHost(ctx);
+    this.#setup = setup;
+    this.#name = ['code', ...path].join('/');
+    this.#problems = new CoreProblems(ctx);
+    this.#startedAt = this.#host.now();
+    const bytes = store?.()?.get(this.#name);
+    const stored = bytes && (plainFromBytes(bytes) as Stored);
+    this.#stored = stored?.format === FORMAT ? stored : undefined;
+    this.#isEdited = editedKeys(code.all, this.#stored?.code).length > 0;
+    if (!peers.isClustered || (this.#stored !== undefined && !this.#isEdited)) this.#accept();
+    if (!peers.isClustered && !hasOldLog) return;
+    this.excludes = (peer) => {
+      if (this.#equal.has(peer) && !this.isWaiting) return false;
+      this.#schedule();
+      return true;
+    };
+    this.#schedule();
+  }
+
+  /** Whether the member has edited code, and no majority with that code yet. */
+  get isWaiting(): boolean {
+    return this.#isEdited && this.generation === 0;
+  }
+
+  /** Call it with each request for the member's report. @throws TROUPE_STATE_DIFFERS */
+  onRequest({ from }: VersionRequest): void {
+    if (from !== undefined && this.excludes !== undefined) this.#note(...from);
+    if (this.#failure === undefined) return;
+    const { log, name: member } = this.#ctx;
+    log.error({ member, problem: this.#failure }, 'a member stops, because its group runs other code');
+    throw markFinal(
+      createError('TROUPE_STATE_DIFFERS', `The member ${member} has stopped. ${this.#failure}`, { member }),
+    );
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelRound?.();
+    this.#problems.clear();
+  }
+
+  #note(peer: string, claim: CodeClaim): void {
+    const isEqual = editsBetween(this.#setup.claim(), claim).length === 0;
+    (isEqual ? this.#differing : this.#equal).delete(peer);
+    (isEqual ? this.#equal : this.#differing).set(peer, claim);
+    if (isEqual) this.#setup.onPeer(claim);
+    if (isEqual && this.#differing.size === 0 && !this.isWaiting) this.#problems.clear();
+    if (isEqual && this.generation > 0 && this.#generationIn(this.#equal) > this.generation) this.#accept();
+    if (!isEqual || this.generation === 0) this.#schedule();
+  }
+
+  /** Returns the highest generation that a correct member of these reports. */
+  #generationIn(claims: ReadonlyMap<string, CodeClaim>): number {
+    const generations = Array.from(claims.values(), ({ generation = 0 }) => generation);
+    return generations.sort((a, b) => b - a)[this.#setup.peers.faults?.() ?? 0] ?? 0;
+  }
+
+  #accept(): void {
+    const { code, store } = this.#setup;
+    const own = (this.#stored?.generation ?? 0) + Number(this.#isEdited);
+    this.generation = Math.max(1, own, this.#generationIn(this.#equal));
+    const stored: Stored = { format: FORMAT, code: code.all, generation: this.generation };
+    try {
+      // It becomes durable with the member's next write.
+      store?.()?.write({ values: { [this.#name]: plainToBytes(stored) } });
+    } catch {
+      // That write meets the same failure, and reports it.
+    }
+  }
+
+  #schedule(): void {
+    if (this.#cancelRound !== undefined || this.#isStopped) return;
+    const end = (): void => {
+      this.#cancelRound = undefined;
+      if (this.generation === 0 || this.#differing.size > 0) this.#schedule();
+    };
+    // A round rejects only if the member stops meanwhile.
+    this.#cancelRound = this.#host.after(this.#pause, () => void this.#round().then(end, end));
+    this.#pause = Math.min(PAUSE.max, Math.max(PAUSE.min, 2 * this.#pause));
+  }
+
+  async #round(): Promise<void> {
+    const { peers, claim } = this.#setup;
+    const found = await findMembers<CheckedMember>(this.#host, peers.name);
+    found.delete(peers.self as never);
+    for (const peer of this.#differing.keys()) if (!found.has(peer as never)) this.#differing.delete(peer);
+    const asks = Array.from(found, async ([peer, ref]) => {
+      if (this.#equal.has(peer) && this.generation > 0) return;
+      const report = await this.#ask(ref, [peers.self, claim()]);
+      if (!isReport(report)) this.#differing.delete(peer);
+      else if (!this.#isStopped) this.#note(peer, report);
+    });
+    await Promise.all(asks);
+    if (!this.#isStopped) await this.#decide();
+  }
+
+  #ask(member: CheckedMember, from?: VersionRequest['from']): Promise<VersionReport | undefined> {
+    const request = { kind: 'version', from, part: this.#setup.path.join('/') } as const;
+    return askCheck<VersionReport, VersionRequest>(this.#host, member, request, ASK);
+  }
+
+  async #decide(): Promise<void> {
+    const { peers, code, claim } = this.#setup;
+    const isOutranked = this.#generationIn(this.#differing) > this.generation;
+    const voters = peers.voters();
+    const agreeing = voters.filter((id) => id === peers.self || this.#equal.has(id));
+    // A member that joins knows no voters yet.
+    const hasMajority = voters.length === 0 || 2 * agreeing.length > voters.length;
+    if (this.generation === 0 && hasMajority && !isOutranked) this.#accept();
+    if (this.#host.now() < this.#startedAt + GRACE) return;
+    const [rival] = [...this.#differing].sort(([, a], [, b]) => (b.generation ?? 0) - (a.generation ?? 0));
+    if (rival !== undefined && isOutranked) {
+      this.#failure = describeConflict(code, claim(), rival).problem;
+      // Only a request can make the member fail.
+      return void (await this.#ask(this.#ctx.self as never));
+    }
+    const waiting = this.isWaiting ? 'has edited code, and waits for a majority of its group to start with it' : '';
+    const problem = rival === undefined ? waiting : `has other code than ${rival[0]}, and exchanges nothing with it`;
+    this.#problems.report(
+      this.#name,
+      problem && `The member ${this.#ctx.name} ${problem}. Deploy one build everywhere.`,
+    );
+  }
+}
