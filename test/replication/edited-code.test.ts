@@ -1,11 +1,13 @@
 /** An edited program does not run beside the previous one, or on its commands. An unchanged program never stops. */
 import { deriveKeys } from '@troupe/pbft/internal';
+import { createSystem } from 'troupe';
 import { durableCausal } from 'troupe/broadcast';
 import { defineReplicated, replicated } from 'troupe/compose';
+import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
 import { healthOf, mainOf, simulate, startError, use, type World } from '../services/fixtures/simulated.ts';
 import type { Any } from '../services/fixtures/subjects.ts';
-import { allUp } from '../simulate.ts';
+import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { metaOf } from './fixtures/builds.ts';
 
 interface Build {
@@ -108,4 +110,29 @@ describe.each(['raft', 'paxos', 'pbft', 'total order', 'causal'])('a table on %s
       await crashInto(HARMLESS);
       for (const name of members) expect(await totalAt(world, name)).toBe(100);
     }));
+});
+
+it('rejects a PBFT party whose code differs from that of the running parties', async () => {
+  const roster = pbft.createRoster(keys.replicas.map((each) => ({ ...each, address: `${each.name}:7400` })));
+  function main(fee: number) {
+    const machine = pbft.definePbft(metaOf('Bank', { apply: `fee ${fee}` }), 'Bank', {
+      create: () => ({ total: 0 }),
+      apply: (state, cents: number) => (state.total += cents - fee),
+      query: ({ total }) => total,
+    });
+    return async ({ name }: { readonly name: string }): Promise<Any> => {
+      const key = keys.privateKeys.find((each) => each.name === name) as pbft.NamedKeys;
+      const options = { machine, roster, key, storage: { directory: '/data', create: true } };
+      return await pbft.start(await createSystem(), options).catch((error) => error);
+    };
+  }
+  const [old, edited] = [main(0), main(10)];
+  await simulateProcesses({ processes: replicas([...'abcd'], old), nodeApis: 'simulate' }, async (world) => {
+    await allUp(world);
+    await world.call('a', (handle) => handle.propose(100));
+    await world.upgrade('c', edited);
+    expect(await world.call('c', ({ code }) => code)).toBe('TROUPE_GROUP_MISMATCH');
+    await world.upgrade('c', old);
+    expect(await world.call('c', (handle) => handle.propose(100))).toBe(200);
+  });
 });
