@@ -7,20 +7,25 @@ import { programsOf, TROUPE } from './guides.fixture.ts';
 it.each([
   ['README.md', 'protocols.ts', ['Oslo', '{ count: 7 }']],
   ['packages/troupe/README.md', 'main.ts', ['Hello, world, from n2!']],
-  ['docs/tutorial/threads.md', 'main.ts', ['n2', '4', 'true', '1']],
-  ['docs/guides/from-comlink-and-piscina.md', 'search.ts', ['The query is empty.', "[ 'tea' ]"]],
-  ['docs/guides/from-comlink-and-piscina.md', 'count.ts', ['[ 168, 1229, 9592 ]']],
+  ['docs/tutorial.md', 'threads.ts', ['15', '11']],
+  ['docs/guides/messages.md', 'main.ts', ['true', 'true']],
+  ['docs/guides/threads.md', 'main.ts', ['n2', '4', 'true']],
+  ['docs/comparison.md', 'search.ts', ['The query is empty.', "[ 'tea' ]"]],
+  ['docs/guides/tasks.md', 'count.ts', ['[ 168, 1229, 9592 ]']],
   ['docs/guides/mailboxes.md', 'main.ts', ['40200']],
-  ['docs/guides/streams.md', 'main.ts', ['1', '2', '3']],
-  ['docs/guides/entity-events.md', 'main.ts', ['two', 'three', '2']],
-  ['docs/guides/routing.md', 'main.ts', ['5', '10']],
-  ['docs/guides/paxos.md', 'main.ts', ['hello']],
-  ['docs/guides/broadcast.md', 'main.ts', ['2']],
-  ['docs/guides/clocks.md', 'main.ts', ['concurrent', 'before', 'true']],
-  ['docs/guides/consistency.md', 'main.ts', ['2', '7']],
-  ['docs/guides/raft-groups.md', 'main.ts', ['europe', 'asia']],
+  ['docs/guides/mailboxes.md', 'scan.ts', ['1', '2', '3']],
+  ['docs/guides/entities.md', 'follow.ts', ['two', 'three', '2']],
+  ['docs/guides/mailboxes.md', 'route.ts', ['5', '10']],
+  ['docs/guides/services.md', 'main.ts', ['Oslo']],
+  ['docs/guides/raft.md', 'main.ts', ['2']],
+  ['docs/guides/pbft.md', 'main.ts', ['100']],
+  ['docs/guides/raft.md', 'paxos.ts', ['hello']],
+  ['docs/guides/writing-a-core.md', 'like.ts', ['2']],
+  ['docs/guides/building-blocks.md', 'clocks.ts', ['concurrent', 'before', 'true']],
+  ['docs/guides/dht.md', 'main.ts', ['2', '7']],
+  ['docs/guides/raft.md', 'shards.ts', ['europe', 'asia']],
   ['docs/guides/snapshots.md', 'main.ts', ['5']],
-  ['docs/guides/raft.md', 'main.ts', ['hello, world', '30', '2', 'put services/api', 'delete services/api']],
+  ['docs/guides/key-value.md', 'main.ts', ['hello, world', '30', '2', 'put services/api', 'delete services/api']],
   ['docs/guides/transactions.md', 'main.ts', ['70']],
   ['docs/guides/writing-a-core.md', 'stacked.ts', ['5']],
 ])('%s: %s prints what the page says', (page, program, lines) => {
@@ -28,7 +33,7 @@ it.each([
 });
 
 it('the pool limits one call, and reports its statistics', () => {
-  expect(programsOf('docs/guides/from-comlink-and-piscina.md')(['watch.ts'])).toEqual([
+  expect(programsOf('docs/guides/tasks.md')(['watch.ts'])).toEqual([
     '2',
     'TROUPE_COMPUTE_LOST 168',
     expect.stringMatching(/^mean wait: [1-9]\d* µs$/),
@@ -38,7 +43,7 @@ it('the pool limits one call, and reports its statistics', () => {
 });
 
 it('the election has each candidate lead once', () => {
-  expect(programsOf('docs/guides/leader-election.md')(['main.ts']).sort()).toEqual(['ann leads', 'bob leads']);
+  expect(programsOf('docs/guides/key-value.md')(['elect.ts']).sort()).toEqual(['ann leads', 'bob leads']);
 });
 
 it('the workflow runs each step once, and prints its result', () => {
@@ -53,8 +58,8 @@ it('the workflow runs each step once, and prints its result', () => {
 
 it('the LangGraph agent keeps its thread between runs', { tags: 'full' }, () => {
   for (const name of Object.keys(process.env)) if (/^LANG(CHAIN|SMITH)_/.test(name)) vi.stubEnv(name, undefined);
-  const run = programsOf('docs/guides/langgraph.md');
-  expect([...run(['main.ts']), ...run(['main.ts'])]).toEqual(['Messages so far: 1', 'Messages so far: 3']);
+  const run = programsOf('packages/applications/langgraph/README.md');
+  expect([...run(['agent.ts']), ...run(['agent.ts'])]).toEqual(['Messages so far: 1', 'Messages so far: 3']);
 });
 
 it('the durable shop confirms a new order in each run', { tags: 'full' }, () => {
@@ -73,8 +78,11 @@ it('the benchmark in the README passes its check', { tags: 'full' }, () => {
   expect(JSON.parse(lines.join(''))).toMatchObject({ ok: true, results: [{ benchmark: 'adds' }] });
 });
 
-it('the test in the tutorial passes', () => {
-  expect(programsOf('docs/tutorial/testing.md')(['--test-reporter=tap', 'watchdog.test.ts'])).toContain('# pass 1');
+it.each([
+  ['docs/tutorial.md', 'watchdog.test.ts'],
+  ['docs/guides/entities.md', 'subscription.test.ts'],
+])('the test in %s passes', (page, program) => {
+  expect(programsOf(page)(['--test-reporter=tap', program])).toContain('# pass 1');
 });
 
 it('the simulator finds the bug in the lock', { tags: 'full' }, () => {
@@ -118,7 +126,7 @@ it('the benchmark of the guide passes its check, and fails a build only if it is
 });
 
 it('the explorer finds two owners', { tags: 'full' }, () => {
-  expect(programsOf('docs/guides/exploration.md')([TROUPE, 'explore', './claim.ts'], 1).join('\n')).toContain(
+  expect(programsOf('docs/guides/simulation.md')([TROUPE, 'explore', './claim.ts'], 1).join('\n')).toContain(
     'one owner',
   );
 });

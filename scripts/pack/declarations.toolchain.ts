@@ -3,7 +3,7 @@ import { globSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, inject, test } from 'vitest';
 import { Project, ROOT, tool } from '../../test/toolchains/project.fixture.ts';
-import { readSnippets } from '../verify/snippets.ts';
+import { readSnippets, type Snippet } from '../verify/snippets.ts';
 
 const SNIPPETS = globSync(['README.md', 'docs/**/*.md'], { cwd: ROOT }).flatMap((path) =>
   readSnippets({ path, text: readFileSync(join(ROOT, path), 'utf8') }),
@@ -35,14 +35,18 @@ async function compile(name: string, snippets: typeof SNIPPETS, options: object)
 }
 
 /** The declarations of other libraries are not Troupe's to check. Those of the gateway import oRPC. */
-const withLibraries = new Set(
-  SNIPPETS.filter(({ text }) => librariesOf(text).length > 0 || /'troupe\/(web|client)'/.test(text)).map(
-    ({ document }) => document,
-  ),
-);
+const usesLibraries = ({ document, text }: Snippet): boolean =>
+  librariesOf(text).length > 0 ||
+  /'troupe\/(web|client)'/.test(text) ||
+  SNIPPETS.some(
+    (other) => other.document === document && text.includes(`from './${other.name}'`) && usesLibraries(other),
+  );
+
+/** The pages with such a program. The second test compiles all their programs, which may import each other. */
+const withLibraries = new Set(SNIPPETS.filter(usesLibraries).map(({ document }) => document));
 
 test("the manual's programs compile with declarations, lib es2023 and without skipLibCheck", async () => {
-  const snippets = SNIPPETS.filter(({ document }) => !withLibraries.has(document));
+  const snippets = SNIPPETS.filter((snippet) => !usesLibraries(snippet));
   expect(await compile('declarations', snippets, { lib: ['es2023'], skipLibCheck: false })).toBe('');
 });
 

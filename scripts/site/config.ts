@@ -18,7 +18,7 @@ export function pagePathOf(path: string): string {
 
 /** Returns the source of `pages/.vitepress/config.mjs`, for a site in `dist/site`. */
 export function siteConfig(contents: string, entryPoints: readonly string[]): string {
-  const manual = contents.split(/^#{2,3} /m).flatMap((section) => {
+  const manual = contents.split(/^## /m).flatMap((section) => {
     const items = linksOf('docs/README.md', section.replace(/^(?!- ).*$/gm, '')).map(({ text, path }) => {
       return { text, link: `/${pagePathOf(path)}` };
     });
@@ -28,7 +28,7 @@ export function siteConfig(contents: string, entryPoints: readonly string[]): st
   const themeConfig = {
     search: { provider: 'local' },
     nav: [
-      { text: 'Tutorial', link: '/docs/tutorial/first-actor' },
+      { text: 'Tutorial', link: '/docs/tutorial' },
       { text: 'Manual', link: '/docs/' },
       { text: 'API', link: '/api/troupe' },
     ],

@@ -1,6 +1,7 @@
-import { existsSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { anchorsOf } from '../manual/markdown.ts';
 import { ExportReader, entriesOf } from '../verify/export-reader.ts';
 import { ROOT, readPackages } from '../workspace.ts';
 import { INTRODUCTIONS } from './introductions.ts';
@@ -13,7 +14,9 @@ it('every entry point has an introduction, whose names and page exist', () => {
   const missing = Object.entries(INTRODUCTIONS).flatMap(([specifier, [, page, names]]) => {
     const exported = reader.exportsOf(entries.get(specifier) as string);
     const unknown = names.filter((name) => !exported.has(name)).map((name) => `${name} of ${specifier}`);
-    return existsSync(join(ROOT, 'docs', `${page}.md`)) ? unknown : [...unknown, page];
+    const [path, anchor] = page.split('#');
+    const anchors = anchorsOf(readFileSync(join(ROOT, 'docs', `${path}.md`), 'utf8'));
+    return anchor === undefined || anchors.has(`#${anchor}`) ? unknown : [...unknown, page];
   });
   expect(missing).toEqual([]);
 });

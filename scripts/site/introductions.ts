@@ -2,7 +2,7 @@
 
 type Introduction = readonly [purpose: string, page: string, names: readonly string[]];
 
-/** By import specifier. `page` is the path of the related page below `docs`, without its extension. */
+/** By import specifier. `page` is the path of the related page below `docs`, without its extension, and may have an anchor. */
 // biome-ignore format: one entry point per row
 export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   troupe: ['Defines actors, and runs them on worker threads.', 'tutorial/first-actor', ['defineActor', 'createSystem', 'System', 'RefOf', 'Refusal', 'isTroupeError']],
@@ -21,8 +21,8 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/queue': ['Durable queues and topics, with retries and dead letters.', 'guides/queues', ['defineQueue', 'defineDurableTopic', 'start', 'Queues']],
   'troupe/hash-ring': ['Assigns keys to nodes by consistent hashing.', 'guides/hash-ring', ['HashRing', 'Rendezvous', 'jumpHash']],
   'troupe/inspector': ['Shows a running system in the browser.', 'guides/inspector', ['inspect', 'allowInspector', 'InspectOptions']],
-  'troupe/langgraph': ['A LangGraph checkpointer on entities.', 'guides/langgraph', ['TroupeSaver']],
-  'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/operations', ['LiveView']],
+  'troupe/langgraph': ['A LangGraph checkpointer on entities.', 'guides/durable#langgraph', ['TroupeSaver']],
+  'troupe/live': ['Shows the activity of a running system in the terminal.', 'guides/monitoring#counters', ['LiveView']],
   'troupe/lock': ['Distributed locks with fencing tokens, on Raft, Redis, ZooKeeper or etcd.', 'guides/locks', ['start', 'attach', 'connect', 'FencingGuard']],
   'troupe/membership': ['Tracks the members of a group, and detects their failures.', 'guides/membership', ['start', 'attach', 'LoadBalancer']],
   'troupe/nats': ['Connects processes into a cluster through NATS.', 'guides/cluster', ['nats', 'clusterStatus']],
@@ -38,9 +38,9 @@ export const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   'troupe/service': ['What all services share, and a way to run your own protocol core as a service.', 'guides/services', ['defineService', 'allowAdmin']],
   'troupe/sim': ['Runs cores, actors and processes under virtual time and faults, and explores their states.', 'guides/simulation', ['defineSimulation', 'defineActorSimulation', 'defineProcessSimulation', 'runActors', 'runProcesses', 'explore']],
   'troupe/snapshot': ['Stores and inspects the consistent snapshots that `system.snapshot()` takes.', 'guides/snapshots', ['SystemSnapshot', 'encodeSnapshot', 'decodeSnapshot', 'withSnapshots']],
-  'troupe/storage': ['Durable logs and key-value stores on disk.', 'guides/storage', ['openVolume', 'openTable']],
+  'troupe/storage': ['Durable logs and key-value stores on disk.', 'guides/writing-a-core#cores-as-actors', ['openVolume', 'openTable']],
   'troupe/telemetry': ['Exports metrics and traces, and carries a request context across actors.', 'guides/telemetry', ['instrument', 'withRequestContext', 'requestContext']],
-  'troupe/testkit': ['Tests actors with virtual time and probes.', 'guides/testing', ['testSystem', 'TestSystem', 'Probe']],
+  'troupe/testkit': ['Tests actors with virtual time and probes.', 'tutorial#test-with-virtual-time', ['testSystem', 'TestSystem', 'Probe']],
   'troupe/transactions': ['A key-value store with serializable transactions across Raft groups.', 'guides/transactions', ['start', 'attach']],
   'troupe/vitest': ['Runs simulations as tests.', 'guides/simulation', ['simTest', 'runSeeds']],
   'troupe/web': ['An HTTP gateway to entities, actors, queues and workflows.', 'guides/web', ['createGateway', 'Expose']],

@@ -10,7 +10,7 @@ import { testDirectory } from '../directories.ts';
 import { until } from '../until.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const GUIDE = readFileSync(join(ROOT, 'docs/guides/three-machines.md'), 'utf8');
+const GUIDE = readFileSync(join(ROOT, 'docs/guides/deployments.md'), 'utf8');
 const NAMES = ['a', 'b', 'c'];
 const hasOpenSsl3 = /^OpenSSL [3-9]/.test(spawnSync('openssl', ['version'], { encoding: 'utf8' }).stdout ?? '');
 

@@ -16,9 +16,9 @@ type Term = { readonly fence: KeyValueCondition & { readonly revision: number };
 const PATIENT = { timeout: 120_000 };
 const ROOT = join(import.meta.dirname, '../..');
 
-/** Imports a guide's block of code from a folder in the workspace, where it finds the packages. */
-function load(guide: string, file: string) {
-  const [, rest = ''] = readFileSync(join(ROOT, 'docs/guides', guide), 'utf8').split(`// ${file}`);
+/** Imports the guide's block of code from a folder in the workspace, where it finds the packages. */
+function load(file: string) {
+  const [, rest = ''] = readFileSync(join(ROOT, 'docs/guides/key-value.md'), 'utf8').split(`// ${file}`);
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
   const folder = mkdtempSync(join(ROOT, 'dist', 'recipe-'));
   onTestFinished(() => rmSync(folder, { recursive: true, force: true }));
@@ -42,7 +42,7 @@ async function until(world: World, holds: () => boolean): Promise<void> {
 
 describe.each(['raft', 'paxos', 'pbft'] as const)('on %s', (engine) => {
   it("the election replaces a paused and a killed leader, and rejects a stale leader's write", async () => {
-    const { campaign, leaders } = await load('leader-election.md', 'election.ts');
+    const { campaign, leaders } = await load('election.ts');
     await run(engine, async (world) => {
       const terms: { name: string; revision: number }[] = [];
       const writes: { revision: number; term: number }[] = [];
@@ -102,7 +102,7 @@ describe.each(['raft', 'paxos', 'pbft'] as const)('on %s', (engine) => {
   });
 
   it('the mirror starts again after a compaction and an outage, and ends equal to the store', async () => {
-    const { mirror } = await load('raft.md', 'mirror.ts');
+    const { mirror } = await load('mirror.ts');
     await run(engine, async (world) => {
       const [copy, model] = [new Map<string, unknown>(), new Map<string, unknown>()];
       let [starts, round, outcome] = [0, 0, 'running'];

@@ -14,7 +14,7 @@ interface Api {
   readonly routes: { counter: { add: Route<'ask', undefined, number>; count: Route<'follow', undefined, number> } };
 }
 
-const GUIDE = readFileSync(join(ROOT, 'docs/guides/web-frameworks.md'), 'utf8');
+const GUIDE = readFileSync(join(ROOT, 'packages/applications/web/README.md'), 'utf8');
 const COMMON = ['@orpc/client@2', 'typescript@5', '@types/node@26'];
 
 /** Returns the backend and one more file of the guide. */

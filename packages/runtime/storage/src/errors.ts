@@ -3,7 +3,7 @@ import { type ErrorCode, TroupeError } from '@troupe/protocol';
 /** The error codes of this package, each with its meaning and remedy. */
 export const STORAGE_ERRORS = {
   TROUPE_STORAGE_MISSING:
-    'There is no volume at the path, or no store of that name in the volume. Neither is created implicitly, so that a lost disk is never mistaken for a fresh start. Check the path and the mount. Use `create: true` only for a member that has never acknowledged a write or voted.',
+    'A volume, a store in it or a database table does not exist, and was not created, because `create` is off or other data shows that this is not a first start. Check the path, the mount or the database. Use `create: true` only for a new service, or for a member that has never acknowledged a write or voted.',
   TROUPE_STORAGE_EXISTS:
     'The target of a new volume, store, backup or restore already exists. Open it instead, or move it away first.',
   TROUPE_STORAGE_OWNER:

@@ -13,7 +13,7 @@ import type { LogStore } from '../store.ts';
 import type { Load } from './load.fixture.ts';
 import { openVolume } from './open-volume.ts';
 
-// Avoids a V8 crash when a thread exits. See "V8 flags" in docs/reference/runtime.md.
+// Avoids a V8 crash when a thread exits. See "V8 flags" in packages/runtime/threads/README.md.
 setFlagsFromString('--wasm-wrapper-tiering-budget=2000000000');
 
 const OWNER = 'cluster/n1';
