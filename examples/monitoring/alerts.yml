@@ -150,7 +150,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Sagas of {{ $labels.name }} are parked."
-          remedy: "Retry or resolve the steps. See docs/guides/sagas.md#parked-steps."
+          remedy: "Retry or resolve the steps. See docs/guides/transactions.md#parked-steps."
       - alert: TroupeLongLockWaits
         expr: histogram_quantile(0.99, sum by (job, name, le) (rate(troupe_lock_wait_duration_seconds_bucket[5m]))) > 5
         for: 5m

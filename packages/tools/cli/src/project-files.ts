@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 export type ProjectFiles = Map<string, string | Buffer>;
 
 export const TEMPLATES = {
-  actors: { summary: 'Actors that count words on every CPU core.', seeds: 200, guide: 'tutorial/first-actor' },
+  actors: { summary: 'Actors that count words on every CPU core.', seeds: 200, guide: 'tutorial' },
   durable: { summary: 'A cart that is saved on disk, with a queue of jobs.', seeds: 20, guide: 'guides/durable' },
   protocol: { summary: 'A replicated register from quorum calls.', seeds: 500, guide: 'guides/writing-a-protocol' },
 } as const;
