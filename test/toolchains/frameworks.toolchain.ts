@@ -15,7 +15,7 @@ interface Api {
 }
 
 const GUIDE = readFileSync(join(ROOT, 'packages/applications/web/README.md'), 'utf8');
-const COMMON = ['@orpc/client@2', 'typescript@5', '@types/node@26'];
+const COMMON = ['@orpc/client@2', 'typescript@7', '@types/node@26'];
 
 /** Returns the backend and one more file of the guide. */
 const recipe = (name: string): Files =>
@@ -72,7 +72,7 @@ test('the recipe for NestJS runs entities on a thread', { tags: 'full' }, async 
     outDir: 'dist',
   };
   const files = { ...recipe('main.ts'), 'tsconfig.json': JSON.stringify({ compilerOptions }) };
-  const nest = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@11`);
+  const nest = ['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12`);
   const project = await install('nest', files, [...nest, 'reflect-metadata@0.2', 'rxjs@7', '@types/express@5']);
   await project.run('node', 'node_modules/typescript/bin/tsc');
   for (const count of [0, 1]) await useServer(project, ['dist/main.js'], count);

@@ -5,7 +5,7 @@ import { type Files, NPM_INSTALL, OUTPUT, Project, program } from './project.fix
 
 const tools = new Project(join(inject('installed'), 'jest'), {});
 beforeAll(async () => {
-  await tools.run(...NPM_INSTALL, '--ignore-scripts', 'jest@30.5.2', 'ts-jest@29.4.15', 'typescript@5.9.3');
+  await tools.run(...NPM_INSTALL, '--ignore-scripts', 'jest@30.5.2', 'ts-jest@29.4.16', 'typescript@5.9.3');
 }, 600_000);
 
 const META = "const meta = { url: require('node:url').pathToFileURL(__filename).href, dirname: __dirname };";

@@ -2,21 +2,21 @@
 import type { Files } from './project.fixture.ts';
 
 export const PACKAGES = [
-  '@apollo/server@5.5.4',
+  '@apollo/server@6.0.1',
   '@electric-sql/pglite@0.6.4',
-  '@nestjs/common@11.2.16',
-  '@nestjs/core@11.2.16',
-  '@nestjs/platform-express@11.2.16',
-  'graphile-worker@0.18.0',
-  'graphql@16.16.0',
+  '@nestjs/common@12.9.0',
+  '@nestjs/core@12.9.0',
+  '@nestjs/platform-express@12.9.0',
+  'graphile-worker@0.18.1',
+  'graphql@17.2.0',
   'kysely@0.29.10',
   'lowdb@7.0.1',
   'pg@8.23.1',
-  'pg-boss@12.40.0',
+  'pg-boss@12.45.0',
   'postgres@4.4.0',
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
-  'undici@7.30.5',
+  'undici@8.14.1',
   'write-file-atomic@8.0.0',
 ];
 
