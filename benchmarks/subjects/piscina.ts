@@ -4,7 +4,7 @@ import { type Bench, timed } from '../harness/outcome.ts';
 import { type Message, realistic, small } from '../messages.ts';
 import { firstReply } from '../workloads/first-reply.ts';
 import { type Echo, roundTripWorkloads } from '../workloads/round-trips.ts';
-import { POOL_THREADS, type TaskPool, taskWorkloads } from '../workloads/tasks.ts';
+import { namedTaskPool, POOL_THREADS, taskWorkloads } from '../workloads/tasks.ts';
 import type { Subject } from './subject.ts';
 
 const TASKS_IN_FLIGHT = 256;
@@ -29,7 +29,7 @@ export const subjects: readonly Subject[] = [
         'node-start-one': nodeStart('node-start-one'),
         'first-reply': () => firstReply({ files: PROGRAM }),
       },
-      tasks: taskWorkloads(taskPool),
+      tasks: taskWorkloads(() => namedTaskPool(pool(POOL_THREADS, 1))),
       threads: {
         'counting-small': () => counting(small),
         'counting-realistic': () => counting(realistic),
@@ -47,16 +47,6 @@ function pool(threads: number, inFlight: number): Piscina {
     concurrentTasksPerWorker: inFlight,
     recordTiming: false,
   });
-}
-
-function taskPool(): TaskPool {
-  const tasks = pool(POOL_THREADS, 1);
-  return {
-    slug: (title) => tasks.run(title, { name: 'slug' }),
-    stepSequence: (steps) => tasks.run(steps, { name: 'stepSequence' }),
-    identity: (value) => tasks.run(value, { name: 'identity' }),
-    close: () => tasks.destroy(),
-  };
 }
 
 function counting(message: (n: number) => Message): Bench {

@@ -11,6 +11,7 @@ const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readon
   messageport: () => import('./messageport.ts'),
   comlink: () => import('./comlink.ts'),
   piscina: () => import('./piscina.ts'),
+  tinypool: () => import('./tinypool.ts'),
   etcd: () => import('./etcd.ts'),
   hashicorp: () => import('./hashicorp.ts'),
   erlang: () => import('./erlang.ts'),

@@ -42,6 +42,19 @@ export interface TaskPool {
   close(): Promise<void>;
 }
 
+/** Adapts a pool with piscina's interface, whose threads load a module that exports those functions. */
+export function namedTaskPool(pool: {
+  run(input: unknown, options: { name: string }): Promise<any>;
+  destroy(): Promise<void>;
+}): TaskPool {
+  return {
+    slug: (title) => pool.run(title, { name: 'slug' }),
+    stepSequence: (steps) => pool.run(steps, { name: 'stepSequence' }),
+    identity: (value) => pool.run(value, { name: 'identity' }),
+    close: () => pool.destroy(),
+  };
+}
+
 export function taskWorkloads(open: () => TaskPool | Promise<TaskPool>): Record<string, () => Promise<Bench>> {
   const real = async (values: readonly RealValue[]): Promise<Bench> => {
     const pool = await open();
