@@ -12,12 +12,12 @@ const LEFT_OUT = [
   'test/snapshot/{outcomes,sim}.long.test.ts',
   // Stress tests.
   'benchmarks/harness/bench.long.test.ts',
-  'test/actors/{knots,simulated,causal/*,cores/{backpressure,broadcast,snapshots}}.long.test.ts',
+  'test/actors/{mailbox-deadlocks,simulated,causal/*,cores/{backpressure,broadcast,snapshots}}.long.test.ts',
   'test/commit/list-append.long.test.ts',
   'test/{dht,ids,pbft,raft}/threads.long.test.ts',
   'test/raft/{groups,restored}.long.test.ts',
   'test/sim/explore-actors.long.test.ts',
-  'test/snapshot/{groups,initiators,pauses,together}.long.test.ts',
+  'test/snapshot/{groups,initiators,pauses,clocks-and-redelivery}.long.test.ts',
   // Deployments of the examples.
   'examples/{chat,conversation}/browser.long.test.ts',
   'examples/webhooks/{deployment,move}.long.test.ts',

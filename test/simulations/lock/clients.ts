@@ -18,7 +18,7 @@ import {
 } from '@troupe/lock';
 import type { AnyShape, NodeId, TroupeError } from '@troupe/protocol';
 import type { Raft } from '@troupe/raft';
-import { Connection } from '@troupe/raft/sim/client';
+import { SimulatedRaftClient } from '@troupe/raft/sim/client';
 import type { ClientWorld } from '@troupe/sim';
 import { type LockObserved, PROPERTIES } from './audit.ts';
 import { Process } from './process.ts';
@@ -200,7 +200,7 @@ class Client {
         },
       };
     }
-    const connection = new Connection(process as unknown as ClientWorld<Raft>);
+    const connection = new SimulatedRaftClient(process as unknown as ClientWorld<Raft>);
     const proposer = connection.proposer({ commandBytesMax: 1 << 10, sessionLifetime: SESSION_TICKS });
     return {
       execute: (command, done) =>

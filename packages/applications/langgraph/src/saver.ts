@@ -18,7 +18,6 @@ import {
 } from '@langchain/langgraph-checkpoint';
 import { mustHaveOnly, optionInvalid, type System } from '@troupe/actors';
 import { mustBeInteger } from '@troupe/service-kit';
-import { Connection } from './connection.ts';
 import {
   type CheckpointHeader,
   type Document,
@@ -27,6 +26,7 @@ import {
   splitDocument,
 } from './document.ts';
 import { prune } from './pruning.ts';
+import { SaverAccess } from './saver-access.ts';
 import { ID_LENGTH_MAX, Thread } from './thread.ts';
 import { WriteOrder } from './write-order.ts';
 
@@ -61,7 +61,7 @@ const SPECIAL_INDEXES = new Map(Object.entries(WRITES_IDX_MAP));
  * ```
  */
 export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable {
-  readonly #connection: Connection;
+  readonly #connection: SaverAccess;
   readonly #order = new WriteOrder();
 
   /**
@@ -76,7 +76,7 @@ export class TroupeSaver extends BaseCheckpointSaver implements AsyncDisposable 
       throw optionInvalid('the storage of a TroupeSaver', 'a directory or a system', 'a connection string');
     mustHaveOnly('a TroupeSaver', options, ['serde']);
     super(options.serde);
-    this.#connection = new Connection(storage);
+    this.#connection = new SaverAccess(storage);
   }
 
   /** Resolves with the checkpoint that `config` names, or with the latest of its thread and namespace. */

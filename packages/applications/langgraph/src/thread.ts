@@ -3,8 +3,8 @@
 import { attach, type EntityAsk, type EntityDefinition, type RangeOptions } from '@troupe/entity';
 import { clientHost } from '@troupe/service-kit';
 import { BATCH_CHUNKS, Checkpoints, chunkKey, type Destination, type ThreadProtocol } from './checkpoints.ts';
-import type { Connection } from './connection.ts';
 import { type Document, digest, joinDocument, type Manifest, type SplitDocument } from './document.ts';
+import type { SaverAccess } from './saver-access.ts';
 
 /** The longest id that fits in a key together with a prefix and a hash. */
 export const ID_LENGTH_MAX = 400;
@@ -28,18 +28,18 @@ export const writesPrefix = (namespace: string, id: string): string => `${PREFIX
 
 export class Thread {
   readonly key: string;
-  private readonly connection: Connection;
+  private readonly connection: SaverAccess;
 
-  private constructor(connection: Connection, key: string) {
+  private constructor(connection: SaverAccess, key: string) {
     this.connection = connection;
     this.key = key;
   }
 
-  static of(connection: Connection, id: string): Thread {
+  static of(connection: SaverAccess, id: string): Thread {
     return new Thread(connection, id.length <= ID_LENGTH_MAX ? id : id.slice(0, ID_LENGTH_MAX) + digestOf(id));
   }
 
-  static async *all(connection: Connection): AsyncGenerator<Thread> {
+  static async *all(connection: SaverAccess): AsyncGenerator<Thread> {
     await using entities = await connection.call(async (system) => {
       const service = (await system.services()).find(({ kind }) => kind === 'entity');
       return await attach(system, service && { name: service.name });

@@ -51,8 +51,7 @@ class Lease {
   static readonly #all = new WeakMap<IdTime, Map<Registry, Lease>>();
 
   static of(holder: IdTime, registry: Registry): Lease {
-    const leases = Lease.#all.get(holder) ?? new Map<Registry, Lease>();
-    Lease.#all.set(holder, leases);
+    const leases = Lease.#all.getOrInsertComputed(holder, () => new Map<Registry, Lease>());
     let lease = leases.get(registry);
     if (lease === undefined) {
       lease = new Lease(registry.ask.lease());
@@ -115,8 +114,7 @@ export class SnowflakeIds {
     assertOption(time !== WALL, 'next(ctx) within a handler, since a number is leased to one actor', 'next()');
     const { machine, generators } = Lease.of(time, registry);
     const number = await machine;
-    const ids = generators.get(this.#key) ?? new Snowflake({ ...this.#layout, machine: number });
-    generators.set(this.#key, ids);
+    const ids = generators.getOrInsertComputed(this.#key, () => new Snowflake({ ...this.#layout, machine: number }));
     return ids;
   }
 }

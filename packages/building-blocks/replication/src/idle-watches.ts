@@ -56,8 +56,10 @@ export class IdleWatches {
    */
   async wait(range: Bounds, cursor: Cursor, { timeout, signal }: RequestOptions): Promise<boolean> {
     if (this.open <= ALONE_MAX.value || signal?.aborted === true) return false;
-    const feed = this.#feeds.get(timeout) ?? new Feed(this.#source, cursor, timeout, () => this.#feeds.delete(timeout));
-    this.#feeds.set(timeout, feed);
+    const feed = this.#feeds.getOrInsertComputed(
+      timeout,
+      () => new Feed(this.#source, cursor, timeout, () => this.#feeds.delete(timeout)),
+    );
     // A feed that is ahead has not checked its last changes against this range.
     if (feed.cursor.after > cursor.after) return false;
     const { promise, resolve, reject } = Promise.withResolvers<void>();

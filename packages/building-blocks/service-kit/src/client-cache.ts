@@ -10,8 +10,7 @@ const caches = new WeakMap<ClientHost, Map<string, Promise<unknown>>>();
  * @param open receives a function to call when the client closes
  */
 export function cachedClient<T>(host: ClientHost, key: string, open: (forget: () => void) => Promise<T>): Promise<T> {
-  const clients = caches.get(host) ?? new Map<string, Promise<unknown>>();
-  caches.set(host, clients);
+  const clients = caches.getOrInsertComputed(host, () => new Map<string, Promise<unknown>>());
   const cached = clients.get(key);
   if (cached !== undefined) return cached as Promise<T>;
   let client: Promise<T> | undefined;

@@ -55,9 +55,7 @@ export function isReplicated({ placements }: View): boolean {
 }
 
 export function addName(names: Names, partition: number, name: string): void {
-  const set = names.get(partition);
-  if (set === undefined) names.set(partition, new Set([name]));
-  else set.add(name);
+  names.getOrInsertComputed(partition, () => new Set()).add(name);
 }
 
 /** Returns the view of the members that have reported, and the records that its primaries must replicate again. */

@@ -138,8 +138,9 @@ export class ProcessSource implements AsyncDisposable {
       const answer = route(this.#queries, name);
       return UNGATED.includes(name) ? answer(params) : this.#gate.poll(() => answer(params));
     };
-    const reply = this.#inFlight.get(key) ?? toReply(query, clean).finally(() => this.#inFlight.delete(key));
-    this.#inFlight.set(key, reply);
+    const reply = this.#inFlight.getOrInsertComputed(key, () =>
+      toReply(query, clean).finally(() => this.#inFlight.delete(key)),
+    );
     return reply;
   }
 

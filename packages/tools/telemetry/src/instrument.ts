@@ -159,8 +159,7 @@ class SystemTelemetry implements Telemetry {
   }
 
   #probe(node: string): NodeProbe {
-    let probe = this.#probes.get(node);
-    if (probe === undefined) this.#probes.set(node, (probe = new NodeProbe(this.#system, node, this.#tracing)));
+    const probe = this.#probes.getOrInsertComputed(node, () => new NodeProbe(this.#system, node, this.#tracing));
     return probe;
   }
 }

@@ -69,8 +69,7 @@ export function readMailboxes(kernel: BareKernel, isCounted: (cell: Cell) => boo
       if (cell.cold?.children !== undefined) lists.push(cell.cold.children);
       if (!isCounted(cell)) continue;
       const definition = cell.type.name;
-      let report = reports.get(definition);
-      if (report === undefined) reports.set(definition, (report = { definition, actors: 0, depth: 0, depthMax: 0 }));
+      const report = reports.getOrInsertComputed(definition, () => ({ definition, actors: 0, depth: 0, depthMax: 0 }));
       report.actors++;
       report.depth += cell.load;
       report.depthMax = Math.max(report.depthMax, cell.load);

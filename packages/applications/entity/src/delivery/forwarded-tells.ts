@@ -26,8 +26,7 @@ export class ForwardedTells {
   /** Counts a tell between entities of these types, until the returned function is called. */
   add(sender: string, receiver: string): () => void {
     const pair = `${sender}/${receiver}`;
-    const backlog = this.backlogs.get(pair) ?? { pending: 0, bottleneck: undefined };
-    this.backlogs.set(pair, backlog);
+    const backlog = this.backlogs.getOrInsertComputed(pair, () => ({ pending: 0, bottleneck: undefined }));
     if (++backlog.pending >= PENDING_MAX && backlog.bottleneck === undefined)
       this.pressure.onBacklog(sender, receiver, (backlog.bottleneck = new Bottleneck()));
     return () => {

@@ -74,8 +74,7 @@ export class Placement {
     const loans = new Map<string, string>();
     for (const [type, best] of this.best) {
       if (best.some(({ process }) => process === owner)) continue;
-      const choose = this.borrowerChoices.get(type) ?? choiceAmong(best);
-      this.borrowerChoices.set(type, choose);
+      const choose = this.borrowerChoices.getOrInsertComputed(type, () => choiceAmong(best));
       const chosen = choose(shard, best.find(({ catalogue }) => catalogue.id === current?.get(type))?.process);
       loans.set(type, best.find(({ process }) => process === chosen)?.catalogue.id as string);
     }

@@ -118,8 +118,7 @@ export class StagedDelivery {
 
   private enqueue(name: string, width: number, entry: Entry, onProgress: (hasProgress: true) => boolean): void {
     const { lanes, queued } = this;
-    const lane = lanes.get(name) ?? { left: [], isBlocked: false };
-    lanes.set(name, lane);
+    const lane = lanes.getOrInsertComputed(name, () => ({ left: [], isBlocked: false }));
     lane.left.push(entry);
     queued.set(entry.key, entry);
     // The rows may be gone after a failure, and only a second request shows when the next entity may follow.

@@ -14,8 +14,7 @@ export class DueIndex {
   private readonly shards = new Map<number, Map<string, DueEntity>>();
 
   add(shard: number, entity: DueEntity): void {
-    const entities = this.shards.get(shard) ?? new Map<string, DueEntity>();
-    this.shards.set(shard, entities);
+    const entities = this.shards.getOrInsertComputed(shard, () => new Map<string, DueEntity>());
     setOrdered(entities, sortKey(entity), entity);
   }
 

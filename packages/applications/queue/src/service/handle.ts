@@ -432,8 +432,7 @@ export class Queues extends EntityServiceHandle {
     if (!this.#urls.has(PREFIX + queue)) throw unknownQueue(name);
     const kernel = this.#kernel as never;
     const newRef = (): QueueRef => defineQueue({ url: 'troupe:queue' }, queue).entity.refOn(kernel, '');
-    const intake = this.#intakes.get(queue) ?? new IntakeClient(this.#lifetime, queue, newRef());
-    this.#intakes.set(queue, intake);
+    const intake = this.#intakes.getOrInsertComputed(queue, () => new IntakeClient(this.#lifetime, queue, newRef()));
     if (typeof source !== 'string') intake.settings = source.queueSettings;
     return { name, lane: lane.join('/'), ref: intake.ref, intake };
   }

@@ -3,14 +3,14 @@
 import type { FollowOptions } from './options.ts';
 import type { PendingCall } from './pending-call.ts';
 import { Reader, type Source } from './reader.ts';
-import type { Session } from './session.ts';
+import type { ClientSession } from './session.ts';
 
 export class Dispatcher implements Source {
-  readonly #session: Session;
+  readonly #session: ClientSession;
   /** The streams that have not been read yet, by their key. */
   readonly #unread = new Map<string, Set<Reader>>();
 
-  constructor(session: Session) {
+  constructor(session: ClientSession) {
     this.#session = session;
   }
 

@@ -4,7 +4,7 @@ import { assert } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Frame } from '../contract.ts';
 import type { Batch } from '../server/link.ts';
-import { type Admission, type Attached, type Carrier, Session, type Surroundings } from './session.ts';
+import { type Admission, type Attached, type Carrier, GatewaySession, type Surroundings } from './session.ts';
 
 /** The idle sessions that are kept in case their last answers were lost, in bytes. The oldest is ended first. */
 const IDLE_BYTES_MAX = threshold('web.sessions.idleBytesMax', 2 ** 24, [0, 2 ** 13]);
@@ -32,10 +32,10 @@ export interface Home {
 
 export class Sessions implements Home {
   readonly #surroundings: Surroundings;
-  readonly #byUser = new Map<string, Map<string, Session>>();
+  readonly #byUser = new Map<string, Map<string, GatewaySession>>();
   /** The sessions without a link, oldest first: when each busy one may be reclaimed, and the size of each idle one. */
-  readonly #unlinked = new Map<Session, number>();
-  readonly #idle = new Map<Session, number>();
+  readonly #unlinked = new Map<GatewaySession, number>();
+  readonly #idle = new Map<GatewaySession, number>();
   #idleBytes = 0;
   #cancelTrim: (() => void) | undefined = undefined;
 
@@ -74,7 +74,7 @@ export class Sessions implements Home {
   }
 
   /** Returns the session itself, which answers the calls in flight even after it has been closed. */
-  sessionOf({ userId, session }: Address): Session | undefined {
+  sessionOf({ userId, session }: Address): GatewaySession | undefined {
     return this.#byUser.get(userId)?.get(session);
   }
 
@@ -118,9 +118,9 @@ export class Sessions implements Home {
     }
   }
 
-  #create(userId: string, id: string): Session {
-    const own = this.#byUser.get(userId) ?? new Map<string, Session>();
-    const session = new Session(this.#surroundings, userId, () => {
+  #create(userId: string, id: string): GatewaySession {
+    const own = this.#byUser.get(userId) ?? new Map<string, GatewaySession>();
+    const session = new GatewaySession(this.#surroundings, userId, () => {
       this.#unlist(session);
       assert(own.get(id) === session, 'a session to keep its id until it ends');
       own.delete(id);
@@ -130,7 +130,7 @@ export class Sessions implements Home {
     return session;
   }
 
-  #unlist(session: Session): void {
+  #unlist(session: GatewaySession): void {
     this.#unlinked.delete(session);
     this.#idleBytes -= this.#idle.get(session) ?? 0;
     this.#idle.delete(session);

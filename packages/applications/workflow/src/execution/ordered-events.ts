@@ -51,8 +51,7 @@ export class OrderedEvents implements Inbox {
   }
 
   takeBack(name: string, event: Event): void {
-    const events = this.events.get(name) ?? [];
-    this.events.set(name, events);
+    const events = this.events.getOrInsertComputed(name, () => []);
     insertInOrder(events, event);
   }
 

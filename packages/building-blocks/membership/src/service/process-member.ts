@@ -42,8 +42,7 @@ const ASK = { timeout: 2_000 } as const;
 const observers = new WeakMap<ProcessStart, ProcessObserver>();
 
 function observerOf(state: ProcessStart, ctx: Context): ProcessObserver {
-  const observer = observers.get(state) ?? new ProcessObserver(state, clientHost(ctx));
-  observers.set(state, observer);
+  const observer = observers.getOrInsertComputed(state, () => new ProcessObserver(state, clientHost(ctx)));
   return observer;
 }
 

@@ -18,8 +18,7 @@ const SWEEP_INTERVAL = 1_000;
 const members = new WeakMap<MemberState, Member>();
 
 function memberOf(state: MemberState, ctx: Context): Member {
-  const member = members.get(state) ?? new Member(state.id, state.settings, ctx);
-  members.set(state, member);
+  const member = members.getOrInsertComputed(state, () => new Member(state.id, state.settings, ctx));
   return member;
 }
 

@@ -213,8 +213,7 @@ export class Primary {
 const bytesOf = ([, name, value]: Change): number => 16 + name.length + (value?.length ?? 0);
 
 function updateOf(updates: Map<string, Update>, id: string): Update {
-  const update = updates.get(id) ?? { changes: [], filled: [] };
-  updates.set(id, update);
+  const update = updates.getOrInsertComputed(id, () => ({ changes: [], filled: [] }));
   return update;
 }
 

@@ -62,7 +62,7 @@ export function runOptionsOf(options: RunDefaults, defaults: Required<RunDefault
 }
 
 /** The participants that a coordinator can name: those in its options, and those that it has found running. */
-export interface Roster {
+export interface ParticipantDirectory {
   readonly group: string;
   readonly listed: readonly string[];
   readonly refs: Map<NodeId, ParticipantRef>;
@@ -76,11 +76,11 @@ export interface Roster {
  */
 export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
   readonly #host: ClientHost;
-  readonly #roster: Roster;
+  readonly #roster: ParticipantDirectory;
   readonly #defaults: Required<RunDefaults>;
 
   /** @internal */
-  constructor(lifetime: Lifetime, log: Log, roster: Roster, defaults: Required<RunDefaults>) {
+  constructor(lifetime: Lifetime, log: Log, roster: ParticipantDirectory, defaults: Required<RunDefaults>) {
     const { host } = lifetime;
     lifetime.defer(watchParticipants(host, roster.group, roster.refs));
     // Ids repeat across logs, and in a log that was restored from a copy.

@@ -29,7 +29,7 @@ interface Begun {
   readonly isDirect: boolean;
 }
 
-export class Session {
+export class GuardedTransaction {
   readonly begun: Begun;
   readonly #client: PostgresClient;
   readonly #name: string;
@@ -38,7 +38,7 @@ export class Session {
   #isWorking = true;
   #failure: Error | undefined;
 
-  static async begin(client: PostgresClient, name: string): Promise<Session> {
+  static async begin(client: PostgresClient, name: string): Promise<GuardedTransaction> {
     const { processID = 0 } = client as { readonly processID?: number };
     const text = `BEGIN;
       SELECT set_config('default_transaction_read_only', 'on', false) WHERE pg_backend_pid() = ${Number(processID)};
@@ -46,7 +46,7 @@ export class Session {
       DECLARE troupe_commit_guard CURSOR WITH HOLD FOR SELECT current_setting('only the coordinator may commit');
       SELECT txid_current() AS xid, current_setting('role') AS role, ${SERVER} AS server,
         pg_backend_pid() = ${Number(processID)} AS "isDirect", pg_advisory_xact_lock(${lockKeyOf(name)})`;
-    return new Session(client, name, (await queryOn<Begun>(client, text))[0] as Begun);
+    return new GuardedTransaction(client, name, (await queryOn<Begun>(client, text))[0] as Begun);
   }
 
   private constructor(client: PostgresClient, name: string, begun: Begun) {

@@ -20,7 +20,7 @@ import {
 import { clientHost, mustBeInteger } from '@troupe/service-kit';
 import { commitError } from './errors.ts';
 import type { ParticipantHooks, TransactionContext } from './hook-runner.ts';
-import { lockKeyOf, SERVER, Session } from './postgres-session.ts';
+import { GuardedTransaction, lockKeyOf, SERVER } from './postgres-session.ts';
 
 export type { PostgresClient };
 
@@ -143,7 +143,7 @@ async function prepareWith(
   signal.addEventListener('abort', close);
   try {
     signal.throwIfAborted();
-    const session = await Session.begin(client, name);
+    const session = await GuardedTransaction.begin(client, name);
     const vote = await session.run(work);
     release(!pools.reusesConnections);
     if (vote) memo?.push(`postgres ${session.begun.xid} ${session.begun.server}`);

@@ -56,7 +56,7 @@ const ATTEMPTS_WITH_ZXID = 3;
 /** How long `close` waits for the server before it drops the connection. */
 const CLOSE_MILLISECONDS = 500;
 
-export class Session {
+export class ZooKeeperSession {
   /** Counts the sessions of one handle. */
   readonly number: number;
   /** Called when the session ends. */

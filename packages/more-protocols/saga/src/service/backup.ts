@@ -8,7 +8,7 @@ import {
   type BackupSubject,
   encodeBackup,
 } from '@troupe/service-kit';
-import type { Connection } from './connection.ts';
+import type { OrchestratorClient } from './orchestrator-client.ts';
 import type { Group } from './replicated-log.ts';
 
 /** The parts of the backup of a local log. Each page of `SAGAS` is one encoded saga. */
@@ -28,7 +28,7 @@ export const subjectOf = (saga: string, isReplicated: boolean): BackupSubject =>
 /** @param findGroup resolves with undefined for a local log */
 export function sagaBackup(
   saga: string,
-  connection: Connection,
+  connection: OrchestratorClient,
   findGroup: () => Promise<Group | undefined>,
 ): BackupSource {
   return async function* (run) {
@@ -39,7 +39,7 @@ export function sagaBackup(
   };
 }
 
-async function* localPages(run: BackupRun, connection: Connection): AsyncGenerator<BackupPage, void> {
+async function* localPages(run: BackupRun, connection: OrchestratorClient): AsyncGenerator<BackupPage, void> {
   const { host, name } = run.lifetime;
   const copy = `${host.randomId()}/${host.now()}`;
   for (let from = 0; ;) {

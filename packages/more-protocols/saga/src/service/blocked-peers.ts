@@ -4,7 +4,7 @@
  */
 import type { ClientHost } from '@troupe/service-kit';
 import type { StatusReply } from './candidate.ts';
-import type { OrchestratorRef } from './connection.ts';
+import type { OrchestratorRef } from './orchestrator-client.ts';
 
 /**
  * Asks all orchestrators for their status, until one is active or all have answered. An ask to a node that is down

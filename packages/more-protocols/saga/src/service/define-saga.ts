@@ -3,8 +3,8 @@ import { type Context, type Definition, defineActor, mustBeObject, mustHaveOnly,
 import { deferReply } from '@troupe/actors/host';
 import { mustBeInteger } from '@troupe/service-kit';
 import { Candidate, type CandidateSetup, type ControlCall } from './candidate.ts';
+import type { Version } from './epoch-host.ts';
 import type { Answer, Call } from './server.ts';
-import type { Version } from './session.ts';
 import { Steps } from './steps.ts';
 
 /** The options of `defineSaga`. */
@@ -74,8 +74,7 @@ export function defineSaga<Data, Env, Results, Earlier>(
   if (version in previous) throw optionInvalid('version', "different from those in 'previous'", version);
   const versions = [versionOf(version, steps), ...earlier];
   const candidateOf = (setup: CandidateSetup, ctx: Context): Candidate => {
-    let candidate = candidates.get(ctx);
-    if (candidate === undefined) candidates.set(ctx, (candidate = new Candidate(ctx, setup, name, versions)));
+    const candidate = candidates.getOrInsertComputed(ctx, () => new Candidate(ctx, setup, name, versions));
     return candidate;
   };
   const actor = defineActor(meta, name, {

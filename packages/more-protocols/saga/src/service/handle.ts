@@ -15,8 +15,8 @@ import {
 import { decodeWrite, SAGA_STATUSES, type SagaEvent, type SagaRecord, type SagaStatus } from '../index.ts';
 import { sagaBackup } from './backup.ts';
 import type { OrchestratorStatus } from './candidate.ts';
-import type { Connection } from './connection.ts';
 import type { SagaMetrics } from './metrics.ts';
+import type { OrchestratorClient } from './orchestrator-client.ts';
 import type { Group } from './replicated-log.ts';
 import type { Call, EventCursor } from './server.ts';
 import { encodeValue } from './values.ts';
@@ -62,11 +62,11 @@ interface LogAccess {
  */
 export class SagaHandle<Data, Results> extends ReplicatedHandle<ReadonlyMap<string, OrchestratorStatus | Error>> {
   readonly #lifetime: Lifetime;
-  readonly #connection: Connection;
+  readonly #connection: OrchestratorClient;
   readonly #log: LogAccess;
 
   /** @internal */
-  constructor(lifetime: Lifetime, connection: Connection, log: LogAccess) {
+  constructor(lifetime: Lifetime, connection: OrchestratorClient, log: LogAccess) {
     super(lifetime);
     this.#log = log;
     this.#lifetime = lifetime;

@@ -42,8 +42,7 @@ export class EventHistory {
   add(event: SagaEvent): void {
     this.#ring[this.count++ % EVENTS_KEPT] = event;
     if (event.kind === 'attempt-ended') {
-      let step = this.#steps.get(event.step);
-      if (step === undefined) this.#steps.set(event.step, (step = { action: zero(), compensation: zero() }));
+      const step = this.#steps.getOrInsertComputed(event.step, () => ({ action: zero(), compensation: zero() }));
       const metrics = step[event.phase];
       metrics.attempts++;
       metrics.milliseconds += event.duration;

@@ -11,9 +11,9 @@ import {
 } from '../index.ts';
 import { AwaitedOutcomes } from './awaited.ts';
 import type { CopyPage } from './backup.ts';
+import { EpochHost, type SessionSetup } from './epoch-host.ts';
 import { EventHistory, type SagaMetrics } from './metrics.ts';
 import { firstPage } from './page.ts';
-import { Session, type SessionSetup } from './session.ts';
 import { StatusIndex } from './status-index.ts';
 import { holdSameValue } from './values.ts';
 
@@ -59,7 +59,7 @@ const PAGE_BYTES = threshold('saga.server.pageBytes', 2 ** 20, [1, 64, 1_024]);
 const PAGE_SAGAS = threshold('saga.server.pageSagas', 1_000, [1, 2, 5]);
 
 export class Server {
-  readonly session: Session;
+  readonly session: EpochHost;
   readonly #setup: ServerSetup;
   readonly #history = new EventHistory();
   readonly #awaited: AwaitedOutcomes;
@@ -81,7 +81,7 @@ export class Server {
   constructor(setup: ServerSetup) {
     this.#setup = setup;
     this.#awaited = new AwaitedOutcomes(setup.host);
-    this.session = new Session({
+    this.session = new EpochHost({
       ...setup,
       onEvent: (event) => this.#onEvent(event),
       onForgotten: (id) => this.#index?.update(id),

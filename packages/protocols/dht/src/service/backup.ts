@@ -22,7 +22,7 @@ import { decodeRecord, encodeRecord } from '../core/data/records.ts';
 import { partitionOf, placementOf } from '../core/ring/placement.ts';
 import { controlMachine, type Layout, type Ring } from '../index.ts';
 import { controlName, DhtControl } from './actors.ts';
-import type { Connection } from './connection.ts';
+import type { DhtConnection } from './connection.ts';
 import { LOG_NAME, type VolumeLocation } from './member-storage.ts';
 import { RecordLog } from './record-log.ts';
 import { entryPages } from './scan.ts';
@@ -34,11 +34,11 @@ export const subjectOf = ({ conflicts, strongPrefixes }: Layout): BackupSubject 
   definition: `conflicts ${conflicts}, strong prefixes ${JSON.stringify(strongPrefixes.toSorted())}`,
 });
 
-export function dhtBackup(connection: Connection): BackupSource {
+export function dhtBackup(connection: DhtConnection): BackupSource {
   return (run) => encodeBackup(run, subjectOf(connection.client.ring.layout), pagesOf(run, connection));
 }
 
-async function* pagesOf(run: BackupRun, connection: Connection): AsyncGenerator<BackupPage, void> {
+async function* pagesOf(run: BackupRun, connection: DhtConnection): AsyncGenerator<BackupPage, void> {
   const { host, store, client } = connection;
   if (client.ring.layout.strongPrefixes.length > 0) {
     const group = await attach(host.owner, { machine: DhtControl, name: controlName(store) });

@@ -32,19 +32,19 @@ export type Success = Exclude<Result, Failure>;
 const REPLY_MARGIN = 500;
 
 /** Returns the owner's connection to a store, and opens it on first use. @throws (rejects) TROUPE_DHT_NOT_RUNNING */
-export function connectionTo(owner: ClientOwner, store: string): Promise<Connection> {
+export function connectionTo(owner: ClientOwner, store: string): Promise<DhtConnection> {
   const host = clientHost(owner);
   return cachedClient(host, `dht\0${store}`, (forget) => host.detached(() => open(host, store, forget)));
 }
 
-async function open(host: ClientHost, store: string, forget: () => void): Promise<Connection> {
+async function open(host: ClientHost, store: string, forget: () => void): Promise<DhtConnection> {
   const description = await describe(host, store);
   const members = new MemberRefs(host, store);
   await members.findRemote();
   const ids = activeIds(description.ring);
   const refs = await Promise.all(ids.map((id) => members.find(id)));
   const local = ids.find((_, at) => refs[at]?.node === host.node);
-  return new Connection(host, description, members, local, forget);
+  return new DhtConnection(host, description, members, local, forget);
 }
 
 /** Asks this process's directory of the store, or else those of the other processes. */
@@ -58,7 +58,7 @@ async function describe(host: ClientHost, store: string): Promise<StoreDescripti
 }
 
 /** One owner's connection to a store. All handles of that owner share it. */
-export class Connection {
+export class DhtConnection {
   readonly host: ClientHost;
   readonly store: string;
   readonly description: StoreDescription;

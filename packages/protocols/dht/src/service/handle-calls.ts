@@ -1,7 +1,7 @@
 /** The calls of one handle over its owner's connection: whether the handle is open, and `timeout` and `signal`. */
 import { checkRequestOptions, type Lifetime, type RequestOptions } from '@troupe/service-kit';
 import { CallRecord, limitStoreCall } from '@troupe/service-kit/internal';
-import type { Connection } from './connection.ts';
+import type { DhtConnection } from './connection.ts';
 import { handleClosed, notRunning } from './errors.ts';
 
 /** A call in progress. Its work sets `mayHaveEffect` before it starts a change. */
@@ -18,12 +18,12 @@ export class Call extends CallRecord {
 /** Applies a handle's life cycle, and the options of a call, to the work of that call. */
 export class HandleCalls {
   readonly lifetime: Lifetime;
-  readonly connection: Connection;
+  readonly connection: DhtConnection;
   /** Whether the handle has closed. */
   readonly isClosed = (): boolean => this.lifetime.isClosed;
   #hasStoreStopped = false;
 
-  constructor(lifetime: Lifetime, connection: Connection) {
+  constructor(lifetime: Lifetime, connection: DhtConnection) {
     this.lifetime = lifetime;
     this.connection = connection;
     const stopListening = connection.onClose(() => {

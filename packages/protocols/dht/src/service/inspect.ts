@@ -3,7 +3,7 @@ import type { AskOptions } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { limitedCall } from '@troupe/service-kit';
 import { activeMembers, type DhtStatus, type Ring, type SyncReport } from '../index.ts';
-import type { Connection } from './connection.ts';
+import type { DhtConnection } from './connection.ts';
 
 /** The result of `check` or `repair`. */
 export interface ReplicaReport {
@@ -32,7 +32,7 @@ export interface StoreStatus {
 export const SYNC_OPTIONS: AskOptions = { timeout: 300_000 };
 
 /** A member may take half of the caller's timeout, so that the answers of the others are returned in time. */
-export async function storeStatus(connection: Connection, callTimeout = Infinity): Promise<StoreStatus> {
+export async function storeStatus(connection: DhtConnection, callTimeout = Infinity): Promise<StoreStatus> {
   const { host, description } = connection;
   const members = await askAll(connection, async (id) => {
     const ask = () => connection.members.ask<DhtStatus>(id, { kind: 'status' }, { timeout: description.timeout });
@@ -47,7 +47,7 @@ export async function storeStatus(connection: Connection, callTimeout = Infinity
   return { ring: connection.client.ring, members, lostPartitions: [...new Set(lost)].sort((a, b) => a - b) };
 }
 
-export async function compareReplicas(connection: Connection, kind: 'check' | 'repair'): Promise<ReplicaReport> {
+export async function compareReplicas(connection: DhtConnection, kind: 'check' | 'repair'): Promise<ReplicaReport> {
   const reports = await askAll(connection, async (id) => {
     // A member that hangs is skipped after the short timeout.
     await connection.members.ask(id, { kind: 'status' }, { timeout: connection.description.timeout });
@@ -64,7 +64,7 @@ export async function compareReplicas(connection: Connection, kind: 'check' | 'r
 
 /** Asks every member. A member that fails has its error as the answer. */
 export async function askAll<T>(
-  connection: Connection,
+  connection: DhtConnection,
   ask: (id: NodeId) => Promise<T>,
 ): Promise<Map<NodeId, T | Error>> {
   connection.mustBeOpen();

@@ -6,7 +6,7 @@ import { type MergedPage, mergePages } from '../core/member/scan.ts';
 import type { Cursor } from '../core/messages/messages.ts';
 import { activeIds } from '../core/ring/ring.ts';
 import type { ListReply } from '../index.ts';
-import type { Connection } from './connection.ts';
+import type { DhtConnection } from './connection.ts';
 import { dhtError } from './errors.ts';
 import { askAll } from './inspect.ts';
 
@@ -24,7 +24,11 @@ const PAGE_KEYS = threshold('dht.scan.pageKeys', 2_000, [1, 2, 5]);
 const PAGE_ATTEMPTS = 10;
 
 /** Lists the keys of a store, sorted. It stops early once `isAbandoned` returns `true`. */
-export async function listKeys(connection: Connection, prefix: string, isAbandoned?: () => boolean): Promise<string[]> {
+export async function listKeys(
+  connection: DhtConnection,
+  prefix: string,
+  isAbandoned?: () => boolean,
+): Promise<string[]> {
   const pages: string[][] = [];
   const failed = new Set<NodeId>();
   for (let cursor: Cursor | null = START; cursor !== null;) {
@@ -37,7 +41,7 @@ export async function listKeys(connection: Connection, prefix: string, isAbandon
 }
 
 /** Yields all live keys with their values. @throws (rejects) TROUPE_DHT_UNAVAILABLE */
-export async function* entryPages(connection: Connection): AsyncGenerator<MergedPage, void> {
+export async function* entryPages(connection: DhtConnection): AsyncGenerator<MergedPage, void> {
   const failed = new Set<NodeId>();
   for (let cursor: Cursor | null = START; cursor !== null;) {
     const range = { prefix: '', cursor, limit: PAGE_KEYS.value, withValues: true };
@@ -48,7 +52,12 @@ export async function* entryPages(connection: Connection): AsyncGenerator<Merged
 }
 
 /** Returns the page that follows a cursor. @throws (rejects) TROUPE_OPTION_INVALID, TROUPE_DHT_UNAVAILABLE */
-export async function scanKeys(connection: Connection, prefix: string, from: unknown, limit: number): Promise<KeyPage> {
+export async function scanKeys(
+  connection: DhtConnection,
+  prefix: string,
+  from: unknown,
+  limit: number,
+): Promise<KeyPage> {
   const { keys, cursor } = await readPage(connection, { prefix, cursor: parseCursor(from), limit }, limit, new Set());
   // JSON escapes lone surrogates, so the cursor survives any text encoding.
   return { keys, cursor: cursor === null ? undefined : `1:${cursor[0]}:${JSON.stringify(cursor[1])}` };
@@ -56,7 +65,7 @@ export async function scanKeys(connection: Connection, prefix: string, from: unk
 
 /** @param failed the members that are not asked again, because they failed to answer for an earlier page */
 async function readPage(
-  connection: Connection,
+  connection: DhtConnection,
   range: { readonly prefix: string; readonly cursor: Cursor; readonly limit: number; readonly withValues?: boolean },
   keysMax: number,
   failed: Set<NodeId>,
@@ -84,7 +93,7 @@ async function readPage(
 }
 
 /** A write that W members acknowledged is found unless W members fail to answer. */
-function mustCoverWrites({ description }: Connection, replies: ReadonlyMap<NodeId, unknown>): void {
+function mustCoverWrites({ description }: DhtConnection, replies: ReadonlyMap<NodeId, unknown>): void {
   const failed = [...replies.keys()].filter((id) => replies.get(id) instanceof Error);
   if (failed.length >= Math.min(description.w, replies.size))
     throw unavailable(`members ${failed.join(', ')} did not answer`);

@@ -198,8 +198,9 @@ export class DhtStore<V = unknown> extends DhtHandle<V> implements MemberChanges
 
   /** A join continues after `addMember` has timed out, so a repeated call waits for the same join. */
   #add(id: string, node: string): Promise<unknown> {
-    const addition = this.#additions.get(id) ?? this.join({ id, node }).finally(() => this.#additions.delete(id));
-    this.#additions.set(id, addition);
+    const addition = this.#additions.getOrInsertComputed(id, () =>
+      this.join({ id, node }).finally(() => this.#additions.delete(id)),
+    );
     return addition;
   }
 

@@ -9,8 +9,8 @@ import { Evictor } from './evictor.ts';
 import { AUDITOR, expiresSoon, type Logged } from './history.ts';
 import type { Node } from './node.ts';
 import { Operator } from './operator.ts';
+import { FAMILIES, newClient, RandomClient, type Workload } from './random-client.ts';
 import { isSloppy, Remote } from './remote.ts';
-import { FAMILIES, newClient, Session, type Workload } from './session.ts';
 import { mergedSet, SetSession, type Writers } from './set-session.ts';
 import { type OpenTable, openTable } from './shared-memory.ts';
 
@@ -53,7 +53,7 @@ function runWorkload(remote: Remote, ring: Ring, { newWriters, openTable }: Clie
   };
   const usesSets = ring.layout.conflicts === 'siblings' && world.choose('merge function', 3) === 2;
   const clients: { run(done: () => void): void }[] = Array.from({ length: SESSIONS }, (_, id) =>
-    usesSets ? new SetSession(id, workload, newWriters) : new Session(id, workload, openTable),
+    usesSets ? new SetSession(id, workload, newWriters) : new RandomClient(id, workload, openTable),
   );
   if (!usesSets && world.choose('eviction', 3) === 2) clients.push(new Evictor(workload));
   let running = clients.length + 1;
@@ -90,7 +90,7 @@ function awaitConvergence(workload: Workload): void {
 
 function audit(workload: Workload, again: () => void): void {
   const { remote, ring, log, listings, setChanges, losesData } = workload;
-  const auditor = new Session(AUDITOR, workload);
+  const auditor = new RandomClient(AUDITOR, workload);
   const keys = new Set(log.flatMap(({ operation }) => (operation.level === 'strong' ? [] : [operation.key])));
   const sets = new Map(setChanges.map(({ key }): [string, readonly string[]] => [key, []]));
   let remaining = keys.size + sets.size + 1;

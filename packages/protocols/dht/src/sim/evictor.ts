@@ -4,7 +4,7 @@ import { mergePages } from '../core/member/scan.ts';
 import type { Cursor } from '../core/messages/messages.ts';
 import { activeMembers, type Level, type Ring } from '../index.ts';
 import { EVICTOR, REGISTER } from './history.ts';
-import { Session, type Workload } from './session.ts';
+import { RandomClient, type Workload } from './random-client.ts';
 
 const KEYS_MAX = 2;
 const PAGE_KEYS = 3;
@@ -12,12 +12,12 @@ const PAUSE_TICKS_MAX = 80;
 
 export class Evictor {
   readonly #workload: Workload;
-  readonly #session: Session;
+  readonly #session: RandomClient;
   #ring: Ring;
 
   constructor(workload: Workload) {
     this.#workload = workload;
-    this.#session = new Session(EVICTOR, workload);
+    this.#session = new RandomClient(EVICTOR, workload);
     this.#ring = workload.ring;
   }
 

@@ -3,7 +3,7 @@
 import type { NodeId } from '@troupe/protocol';
 import { activeMembers, type ControlCommand, type Ring } from '../index.ts';
 import { proposal } from './node.ts';
-import type { Workload } from './session.ts';
+import type { Workload } from './random-client.ts';
 
 const MEMBERS_MIN = 3;
 const PAUSE_TICKS_MAX = 150;

@@ -3,7 +3,7 @@ import type { DhtClient, Value } from '../index.ts';
 import { type OrSet, orSet } from '../service/crdt.ts';
 import type { CrdtWriters } from '../service/crdt-writers.ts';
 import { decodeValue, encodeValue } from '../service/values.ts';
-import { newClient, type Workload } from './session.ts';
+import { newClient, type Workload } from './random-client.ts';
 
 export type Writers = Pick<CrdtWriters, 'writerFor' | 'record'>;
 

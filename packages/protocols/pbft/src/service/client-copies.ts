@@ -12,8 +12,7 @@ export class ClientCopies {
   }
 
   of(client: string): StateCopies {
-    const copies = this.#byClient.get(client) ?? new StateCopies(this.#scans);
-    this.#byClient.set(client, copies);
+    const copies = this.#byClient.getOrInsertComputed(client, () => new StateCopies(this.#scans));
     return copies;
   }
 

@@ -76,8 +76,7 @@ function onExecuted(
   now: number,
 ): void {
   const operation = decodeNumber(data);
-  const agreed = order.get(index) ?? { operation, time, result };
-  order.set(index, agreed);
+  const agreed = order.getOrInsertComputed(index, () => ({ operation, time, result }));
   if (agreed.operation !== operation || agreed.time !== time || agreed.result !== result) {
     const got = JSON.stringify({ operation, time, result });
     broken.set(

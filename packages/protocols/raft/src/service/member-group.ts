@@ -7,8 +7,8 @@ import { type Configuration, membersOf } from '../index.ts';
 import { confirmedStatus } from './client/membership-checks.ts';
 import { raftError } from './errors.ts';
 import type { Launcher } from './launcher.ts';
+import type { MemberActors } from './member-actors.ts';
 import { type Membership, roleOf } from './membership.ts';
-import type { Roster } from './roster.ts';
 
 const STATUS_MILLISECONDS = 1_000;
 /** The pause of a replacement that waits for another. Each attempt asks all processes. */
@@ -17,12 +17,12 @@ const TURN_POLL_MILLISECONDS = 100;
 export class RaftMemberGroup implements MemberGroup {
   readonly name: string;
   readonly #lifetime: Lifetime;
-  readonly #roster: Roster;
+  readonly #roster: MemberActors;
   readonly #membership: Membership;
   /** An invitation and a call may add the same member. The second must not move the store of the first away. */
   readonly #turns = new Map<NodeId, Promise<unknown>>();
 
-  constructor(lifetime: Lifetime, roster: Roster, membership: Membership) {
+  constructor(lifetime: Lifetime, roster: MemberActors, membership: Membership) {
     this.name = lifetime.name;
     this.#lifetime = lifetime;
     this.#roster = roster;

@@ -8,7 +8,7 @@ import type { RecordKeeper } from '@troupe/service-kit/internal';
 import { membersOf, type RaftStatus } from '../index.ts';
 import { answered, type MemberRef, type Members } from './client/members.ts';
 import { groupName } from './launcher.ts';
-import type { Roster } from './roster.ts';
+import type { MemberActors } from './member-actors.ts';
 import { remoteStatuses } from './store-age.ts';
 
 /**
@@ -33,7 +33,7 @@ export function warnIfOutdated({ host, name }: Lifetime, statuses: readonly Raft
 export async function warnOfOwnMember(
   lifetime: Lifetime,
   machine: { readonly managesMembers?: boolean },
-  roster: Roster,
+  roster: MemberActors,
   own: RaftStatus | undefined,
   listed: readonly NodeId[],
   former: readonly NodeId[] | undefined,
@@ -87,7 +87,7 @@ function warnIfRemoved({ host, name }: Lifetime, { self }: RaftStatus, record: R
  * Logs that an unlisted process without a store is a member. It is not rejected, because a program may start like this in
  * order to replace its own member.
  */
-async function warnIfNoMemberRuns({ host, name }: Lifetime, roster: Roster): Promise<void> {
+async function warnIfNoMemberRuns({ host, name }: Lifetime, roster: MemberActors): Promise<void> {
   const member = host.process as NodeId;
   const leader = (await remoteStatuses(host, groupName(name))).find(({ role }) => role === 'leader');
   if (leader === undefined || !membersOf(leader.configuration).includes(member) || (await roster.running(member)))

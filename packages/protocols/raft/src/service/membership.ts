@@ -22,7 +22,7 @@ import {
 } from './client/membership-checks.ts';
 import { clientErrors } from './client/rejections.ts';
 import { raftError } from './errors.ts';
-import type { Roster } from './roster.ts';
+import type { MemberActors } from './member-actors.ts';
 
 const JOIN_AS = ['voter', 'learner', 'witness'] as const;
 /** The role in which a new member joins a group. */
@@ -59,7 +59,7 @@ export interface JoinOptions extends RequestOptions {
 type OnChecked = (voters: readonly NodeId[]) => Promise<void>;
 
 export class Membership {
-  private readonly roster: Roster;
+  private readonly roster: MemberActors;
   private readonly members: Members;
   private readonly admin: AdminRequests;
   /** The members that are running but not added yet. */
@@ -67,7 +67,7 @@ export class Membership {
   /** The members for which a call of `join` is in progress. */
   private readonly inProgress = new Set<NodeId>();
 
-  constructor(roster: Roster, members: Members, admin: AdminRequests) {
+  constructor(roster: MemberActors, members: Members, admin: AdminRequests) {
     this.roster = roster;
     this.members = members;
     this.admin = admin;

@@ -7,7 +7,7 @@ import { answerOf } from '@troupe/replication';
 import type { ClientWorld } from '@troupe/sim';
 import type { KeyValueAnswer, KeyValueCommand, KeyValueResult, Raft } from '../index.ts';
 import type { RaftProposer, RaftReader } from '../service/client/index.ts';
-import { Connection } from './connection.ts';
+import { SimulatedRaftClient } from './connection.ts';
 import { DONE_KEY, doneValue, type NamedCommand } from './observer.ts';
 import { Operator } from './operator.ts';
 import type { Pace, Usage } from './usage.ts';
@@ -41,7 +41,7 @@ class Client {
   readonly #clients: number;
   /** The values of all clients' commands that were reported as not applied. No read may return one. */
   readonly #notApplied: Set<unknown>;
-  readonly #connection: Connection;
+  readonly #connection: SimulatedRaftClient;
   readonly #proposer: RaftProposer;
   readonly #reader: RaftReader;
   readonly #leaseReader: RaftReader;
@@ -56,7 +56,7 @@ class Client {
     this.#number = number;
     this.#clients = clients;
     this.#notApplied = notApplied;
-    this.#connection = new Connection(world);
+    this.#connection = new SimulatedRaftClient(world);
     // A client that overestimates the lifetime sends too few keep-alives, so its session sometimes expires.
     const sessionLifetime = SESSION_TICKS * (world.choose('keeps its session too rarely', 2) === 1 ? 100 : 1);
     this.#proposer = this.#connection.proposer({ commandBytesMax: 1 << 10, sessionLifetime });
@@ -149,7 +149,7 @@ class Client {
 
 /** Reads by lease, often. It stays with a deposed leader for as long as that leader answers. */
 function readByLease(world: ClientWorld<Raft>, usage: Usage): void {
-  const reader = new Connection(world).reader('lease');
+  const reader = new SimulatedRaftClient(world).reader('lease');
   const later = (): void => world.after(1 + world.choose('reader waits', READER_TICKS_MAX), read);
   const read = (): void => {
     if (world.now >= usage.endsAt) return;

@@ -11,7 +11,7 @@ const UNREACHED: Outcome = { kind: 'unreached', error: { reason: 'the member is 
 const UNANSWERED: Outcome = { kind: 'unknown', error: { reason: 'the member did not answer' } };
 
 /** One client's connection to the simulated members. It receives no indications, so it learns the leader from replies alone. */
-export class Connection extends RaftGroup {
+export class SimulatedRaftClient extends RaftGroup {
   readonly #world: ClientWorld<Raft>;
 
   constructor(world: ClientWorld<Raft>) {

@@ -104,11 +104,7 @@ function onRequest(observed: RaftObserved, id: RequestId, request: RaftRequest, 
     const calls: number[] = [];
     const slots: string[] = [];
     for (const { slot, command } of request.commands.flatMap(({ data }) => commandsIn(data))) {
-      let number = observed.commands.get(command.name);
-      if (number === undefined) {
-        number = begin(observed, callOf(command));
-        observed.commands.set(command.name, number);
-      }
+      const number = observed.commands.getOrInsertComputed(command.name, () => begin(observed, callOf(command)));
       (observed.calls[number] as ClientCall).open++;
       calls.push(number);
       slots.push(slot);

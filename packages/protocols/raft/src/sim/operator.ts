@@ -7,7 +7,7 @@ import { Dispatcher } from '@troupe/replication';
 import type { ClientWorld } from '@troupe/sim';
 import type { RaftReply, RaftRequest } from '../index.ts';
 import { type Configuration, isJoint, type MembershipChange, membersOf, type NodeChange, type Raft } from '../index.ts';
-import { Connection } from './connection.ts';
+import { SimulatedRaftClient } from './connection.ts';
 import type { Usage } from './usage.ts';
 
 const REQUEST_TICKS = 100;
@@ -15,13 +15,13 @@ const REQUEST_TICKS = 100;
 export class Operator {
   private readonly world: ClientWorld<Raft>;
   private readonly usage: Usage;
-  readonly #connection: Connection;
+  readonly #connection: SimulatedRaftClient;
   readonly #requests: Dispatcher<RaftRequest, RaftReply, RaftReply>;
 
   constructor(world: ClientWorld<Raft>, usage: Usage) {
     this.world = world;
     this.usage = usage;
-    this.#connection = new Connection(world);
+    this.#connection = new SimulatedRaftClient(world);
     // The operator makes one request at a time, so every batch has one item.
     this.#requests = new Dispatcher(this.#connection, {
       isReady: () => true,

@@ -24,7 +24,7 @@ import {
 import { AUDITED_PROPERTIES, type AuditedProperty, LogAudit } from './audit.ts';
 import { SESSION_TICKS, useMembers } from './clients.ts';
 import { configurationInLog, isVoterOf } from './configurations.ts';
-import { Connection } from './connection.ts';
+import { SimulatedRaftClient } from './connection.ts';
 import { exploration } from './exploration.ts';
 import { Milestones } from './milestones.ts';
 import { historyOf, type NamedCommand, observer, type RaftObserved } from './observer.ts';
@@ -79,7 +79,7 @@ export default defineSimulation<Raft, RaftObserved>({
     keepWriting(
       world,
       SAFETY_TICKS,
-      () => new Connection(world).proposer({ commandBytesMax: 1 << 10, sessionLifetime: SESSION_TICKS }),
+      () => new SimulatedRaftClient(world).proposer({ commandBytesMax: 1 << 10, sessionLifetime: SESSION_TICKS }),
       (count): NamedCommand => ({ kind: 'put', key: 'busy', value: count, name: `busy.${count}` }),
     );
   },

@@ -69,8 +69,7 @@ export class DeadLetterList {
   }
 
   add(node: number, { target, kind, payload, reason, sender, at }: SentLetter): void {
-    let letters = this.byNode.get(node);
-    if (letters === undefined) this.byNode.set(node, (letters = new DeadLetterBox()));
+    const letters = this.byNode.getOrInsertComputed(node, () => new DeadLetterBox());
     const letter: Kept = {
       target: target as unknown as Ref<unknown>,
       kind: target.interface.kinds[kind] ?? 'signal',

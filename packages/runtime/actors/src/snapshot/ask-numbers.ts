@@ -42,8 +42,7 @@ export class AskNumbers {
   }
 
   private assign(ask: AskRequest | PendingAsk): number {
-    let number = this.local.get(ask);
-    if (number === undefined) this.local.set(ask, (number = LOCAL + this.local.size));
+    const number = this.local.getOrInsertComputed(ask, () => LOCAL + this.local.size);
     return this.between(this.index, number);
   }
 }

@@ -22,9 +22,7 @@ export function* recordsOf(
       at = end;
       if (!isPart(record)) yield record;
       else if (record.part !== undefined) {
-        const before = parts.get(record.of);
-        if (before === undefined) parts.set(record.of, [new Uint8Array(record.part)]);
-        else before.push(new Uint8Array(record.part));
+        parts.getOrInsertComputed(record.of, () => []).push(new Uint8Array(record.part));
       } else {
         const { of, outline } = record;
         const own = parts.get(of) ?? [];

@@ -85,8 +85,7 @@ export class RecordedRefs implements ReferenceHook {
 
   encode(value: object): Numbers | SavedRouter<Numbers> {
     if (!(value instanceof RouterTable)) return this.encodeRef(value as ActorRef);
-    const number = this.routers.get(value) ?? this.routers.size;
-    this.routers.set(value, number);
+    const number = this.routers.getOrInsert(value, this.routers.size);
     return withRoutees(saveRouter(value, number), (ref) => this.encodeRef(ref));
   }
 

@@ -66,8 +66,7 @@ export const isAsRecorded = (snapshot: SystemSnapshot): boolean => !accessed.has
 export function outlineOf(snapshot: SystemSnapshot): SystemSnapshot {
   const recorded = originOf(snapshot);
   if (recorded === undefined || !isAsRecorded(snapshot)) return snapshot;
-  const contents = outlines.get(snapshot) ?? readContents(recorded, { usesOutlines: true });
-  outlines.set(snapshot, contents);
+  const contents = outlines.getOrInsertComputed(snapshot, () => readContents(recorded, { usesOutlines: true }));
   const { kind, version, id, takenAt, nodes, identityPrefixes } = snapshot;
   const outline = { kind, version, id, takenAt, nodes, identityPrefixes, ...contents };
   origins.set(outline, recorded);

@@ -18,10 +18,10 @@ import type { Arrivals } from '../nodes/arrivals.ts';
 import type { Channel } from '../nodes/control.ts';
 import { DATA, FrameType, innerExtra, LANES, type Lane, laneOf, MAIN_NODE, Verdict } from '../nodes/wire.ts';
 import { qualifiedName } from './node-numbers.ts';
-import { Outbox } from './outbox.ts';
 import { Recording, RecordingTools } from './recording.ts';
 import { type AbortReason, channelOf, type Marker, type MessageOf, type SnapshotMessage } from './snapshot-control.ts';
 import { snapshotMessages } from './snapshot-messages.ts';
+import { SnapshotSender } from './snapshot-sender.ts';
 import type { Taking } from './taking.ts';
 
 /** The number of finished snapshot ids that are remembered, so that a late marker does not start one again. */
@@ -48,7 +48,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
   /** @internal The recordings whose marks are still on some actors, including aborted ones. */
   readonly marking = new Set<Recording>();
   private readonly ended = new Set<string>();
-  private readonly outbox: Outbox;
+  private readonly outbox: SnapshotSender;
   /** The channels that are being recorded or held. */
   private readonly watched = new Set<number>();
   /** The channels from nodes that may finish a restore before this node does. */
@@ -70,7 +70,7 @@ export class Snapshots implements SnapshotPort, KernelListener {
     this.kernel = kernel;
     this.channel = kernel.control.register(snapshotMessages(this));
     this.taker = Object.getPrototypeOf(kernel.arrivals);
-    this.outbox = new Outbox(kernel, this);
+    this.outbox = new SnapshotSender(kernel, this);
   }
 
   /** Returns the number for a snapshot that this node initiates. It never repeats, even after the node restarts. */

@@ -152,8 +152,7 @@ export class RemoteChildren {
     const ref = kernel.refs.remote(node, id, type.interface, order.name);
     const child = new RemoteChild(parent, ref, order);
     (parent.ensureCold().children ??= new Chain()).add(child);
-    let children = this.byNode.get(node);
-    if (children === undefined) this.byNode.set(node, (children = new Map()));
+    const children = this.byNode.getOrInsertComputed(node, () => new Map());
     children.set(id, child);
     kernel.ports.names.started(parent, child);
     const early = this.early.get(`${node}/${id}`);

@@ -8,7 +8,7 @@ import { ConnectionTiming, plainError } from '@troupe/actors';
 import { keepTextOutOfCode } from '@troupe/codec';
 import { withDeadline } from './deadline.ts';
 import { disconnect, handshake, isTransient, type Target } from './handshake.ts';
-import { Session } from './session.ts';
+import { BrokerSession } from './session.ts';
 import { APPEND_FIRST, APPEND_NEXT, READ_LAST } from './statements.ts';
 
 const PAYLOAD_MAX = 1024 * 1024;
@@ -34,7 +34,7 @@ class PostgresConnection implements actors.BrokerConnection {
   private readonly requests = new Map<string, { add(reply: Uint8Array): void; end(): void }>();
   private readonly listeners: ((status: actors.BrokerStatus) => void)[] = [];
   private readonly closing = new AbortController();
-  private session: Session | undefined = undefined;
+  private session: BrokerSession | undefined = undefined;
 
   constructor(target: Target, options: actors.BrokerConnectOptions, maxPayload: number) {
     this.info = { maxPayload, hasStreams: true };
@@ -159,7 +159,7 @@ class PostgresConnection implements actors.BrokerConnection {
     const opened = await handshake(this.target, label, timeout, signal);
     if (signal.aborted) return disconnect(opened.client);
     const startedAt = performance.now();
-    const session: Session = new Session(opened, pingInterval, this.timing, {
+    const session: BrokerSession = new BrokerSession(opened, pingInterval, this.timing, {
       message: (subject, data) => {
         for (const receive of this.receivers.get(subject) ?? []) receive(data);
       },

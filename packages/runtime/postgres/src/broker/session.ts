@@ -36,7 +36,7 @@ const STALLED_CHECKS = 20;
 /** The share of the notification queue at which an error is reported. */
 const USAGE_WARNING = 0.1;
 
-export class Session {
+export class BrokerSession {
   readonly address: string;
   readonly topology: { readonly id: string };
   private readonly client: Client;

@@ -64,8 +64,7 @@ export function* loadStores(path: string, pages: PageFile, read: ReadContent): G
       throw corrupt(path, `a ${parsed.kind} whose checksum is wrong (key ${key.toString('hex')})`);
     if (parsed.kind === 'volume') volume = readHead(path, content);
     else {
-      let store = found.get(parsed.store);
-      if (store === undefined) found.set(parsed.store, (store = emptyStore(parsed.store, read)));
+      const store = found.getOrInsertComputed(parsed.store, () => emptyStore(parsed.store, read));
       add(path, store, parsed, content);
     }
   }

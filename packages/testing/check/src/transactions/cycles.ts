@@ -96,9 +96,7 @@ function seedsByComponent(graph: Digraph, components: Components, mask: number):
     if ((graph.kinds[edge]! & mask) === 0) continue;
     const component = components.of[graph.sources[edge]!]!;
     if (component !== components.of[graph.targets[edge]!]) continue;
-    const known = seeds.get(component);
-    if (known === undefined) seeds.set(component, [edge]);
-    else known.push(edge);
+    seeds.getOrInsertComputed(component, () => []).push(edge);
   }
   return [...seeds.values()];
 }

@@ -28,8 +28,7 @@ export function* findInternalAnomalies({ transactions }: AppendLog): Generator<A
 function* inconsistentReads({ operations }: Transaction, position: number): Generator<Anomaly> {
   const states = new Map<Key, KeyState>();
   for (const { f, key, value } of operations) {
-    const state = states.get(key) ?? { read: undefined, appended: [] };
-    states.set(key, state);
+    const state = states.getOrInsertComputed(key, () => ({ read: undefined, appended: [] }));
     if (f === 'append') state.appended.push(value);
     else if (value !== null) {
       const { read, appended } = state;

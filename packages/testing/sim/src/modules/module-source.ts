@@ -66,8 +66,7 @@ export class ModuleSources {
   }
 
   get(url: string): Source {
-    let source = this.sources.get(url);
-    if (source === undefined) this.sources.set(url, (source = this.compile(url)));
+    const source = this.sources.getOrInsertComputed(url, () => this.compile(url));
     return source;
   }
 

@@ -72,8 +72,7 @@ export class ProcessModules {
   }
 
   of({ thread }: SimHost): ThreadModules {
-    let modules = this.threads.get(thread);
-    if (modules === undefined) this.threads.set(thread, (modules = new ThreadModules(thread as SimHost, this.urls)));
+    const modules = this.threads.getOrInsertComputed(thread, () => new ThreadModules(thread as SimHost, this.urls));
     return modules;
   }
 }
@@ -126,8 +125,7 @@ export class ThreadModules implements RegistryScope {
 
   private find(specifier: string, parent: string): Promise<vm.Module> {
     const target = sources.resolve('import', specifier, parent);
-    let module = this.imported.get(target.url);
-    if (module === undefined) this.imported.set(target.url, (module = this.create(target)));
+    const module = this.imported.getOrInsertComputed(target.url, () => this.create(target));
     return module;
   }
 

@@ -74,8 +74,7 @@ export function separateFetchPools(node: VirtualNode): void {
         : newFetchPool(node, real);
     const get = (_real: object, name: string | symbol): unknown => {
       const thread = node.running;
-      const pool = pools.get(thread) ?? create();
-      pools.set(thread, pool);
+      const pool = pools.getOrInsertComputed(thread, () => create());
       const member = Reflect.get(pool, name);
       return typeof member === 'function' ? member.bind(pool) : member;
     };

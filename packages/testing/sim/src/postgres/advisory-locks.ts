@@ -1,6 +1,7 @@
 /** The advisory locks of all sessions. PGlite cannot wait, so a statement that must wait is undone and run again later. */
+
+import type { BackendSession } from './backend-session.ts';
 import { RAISE } from './catalog.ts';
-import type { Session } from './session.ts';
 
 /** `WHEN OTHERS` does not catch this error, so it ends the statement. */
 export const INTERRUPT = `${RAISE}57014 canceling statement due to user request`;
@@ -27,22 +28,22 @@ export interface LockWait extends LockState {
 }
 
 export class AdvisoryLocks {
-  private readonly sessions: ReadonlyMap<number, Session>;
+  private readonly sessions: ReadonlyMap<number, BackendSession>;
   private readonly onWake: () => void;
 
-  constructor(sessions: ReadonlyMap<number, Session>, onWake: () => void) {
+  constructor(sessions: ReadonlyMap<number, BackendSession>, onWake: () => void) {
     this.sessions = sessions;
     this.onWake = onWake;
   }
 
-  tryLock(session: Session, lock: AdvisoryLock): boolean {
+  tryLock(session: BackendSession, lock: AdvisoryLock): boolean {
     if (this.blockers(session, lock).length > 0) return false;
     session.locks = [...session.locks, lock];
     return true;
   }
 
   /** Returns the reply for the statement. It replaces `session.wait` if the statement must wait. */
-  lock(session: Session, lock: AdvisoryLock, state: LockState): string {
+  lock(session: BackendSession, lock: AdvisoryLock, state: LockState): string {
     if (this.tryLock(session, lock)) return '';
     if (session.wait?.failure !== undefined) return session.wait.failure;
     const awaited = new Set(this.blockers(session, lock));
@@ -55,7 +56,7 @@ export class AdvisoryLocks {
     return INTERRUPT;
   }
 
-  unlock(session: Session, { key, isShared }: AdvisoryLock): boolean {
+  unlock(session: BackendSession, { key, isShared }: AdvisoryLock): boolean {
     const index = session.locks.findIndex(
       (held) => held.key === key && held.isShared === isShared && !held.isTransactional,
     );
@@ -63,13 +64,13 @@ export class AdvisoryLocks {
     return index >= 0;
   }
 
-  cancel(session: Session | undefined, failure = INTERRUPT): void {
+  cancel(session: BackendSession | undefined, failure = INTERRUPT): void {
     if (session?.wait === undefined) return;
     session.wait.failure = failure;
     process.nextTick(this.onWake);
   }
 
-  isWaiting(session: Session): boolean {
+  isWaiting(session: BackendSession): boolean {
     return session.wait?.failure === undefined && this.blockers(session, session.wait?.lock).length > 0;
   }
 
@@ -95,7 +96,7 @@ export class AdvisoryLocks {
     return [...rows.values()];
   }
 
-  private blockers(session: Session, lock: AdvisoryLock | undefined): Session[] {
+  private blockers(session: BackendSession, lock: AdvisoryLock | undefined): BackendSession[] {
     if (lock === undefined) return [];
     const conflicts = (held: AdvisoryLock): boolean => held.key === lock.key && !(held.isShared && lock.isShared);
     return [...this.sessions.values()].filter((other) => other !== session && other.locks.some(conflicts));

@@ -6,9 +6,9 @@
  */
 
 import { simError } from '../errors.ts';
+import type { BackendSession, Settings } from './backend-session.ts';
 import type { Engine } from './engine.ts';
 import { errorOf, type Message, message, SYNC, statementOffset, stringAt, tagsOf } from './messages.ts';
-import type { Session, Settings } from './session.ts';
 import { StatefulFunctions } from './stateful-functions.ts';
 
 /** After these commands, only a transaction id shows whether the transaction has state. */
@@ -45,9 +45,9 @@ export function unsupported(feature: string): Error {
 
 export class Backend {
   /** The session whose state PGlite has. */
-  current: Session | undefined = undefined;
+  current: BackendSession | undefined = undefined;
   private readonly engine: Engine;
-  private readonly sessions: ReadonlyMap<number, Session>;
+  private readonly sessions: ReadonlyMap<number, BackendSession>;
   /** The settings that PGlite has, as SQL. */
   private applied: string | undefined = '';
   /** PGlite listens to every channel that any session has listened to. */
@@ -56,7 +56,7 @@ export class Backend {
   private functions: StatefulFunctions;
   private haveFunctionsChanged = false;
 
-  constructor(engine: Engine, sessions: ReadonlyMap<number, Session>) {
+  constructor(engine: Engine, sessions: ReadonlyMap<number, BackendSession>) {
     this.engine = engine;
     this.sessions = sessions;
     this.rollBack();
@@ -79,7 +79,7 @@ export class Backend {
   }
 
   /** Answers a startup message. A user for which the schema has no role is a superuser. */
-  accept(session: Session): Message[] {
+  accept(session: BackendSession): Message[] {
     const {
       user = '',
       database = user,
@@ -106,7 +106,7 @@ export class Backend {
   }
 
   /** Returns the answer, or `undefined` if the request waits for an advisory lock and has had no effect. */
-  run(session: Session, request: readonly Message[]): Message[] | undefined {
+  run(session: BackendSession, request: readonly Message[]): Message[] | undefined {
     const { wait, locks, isPinned, status } = session;
     this.enter(session);
     const parse = lostStatement(session, request);
@@ -137,13 +137,13 @@ export class Backend {
     return undefined;
   }
 
-  close(session: Session): void {
+  close(session: BackendSession): void {
     if (this.current !== session) return;
     this.rollBack();
     this.current = this.applied = undefined;
   }
 
-  private enter(session: Session): void {
+  private enter(session: BackendSession): void {
     const { engine } = this;
     if (this.current !== session) this.apply(session.settings, 'DISCARD SEQUENCES;');
     else if (this.applied === undefined) this.apply(session.settings, '');
@@ -167,7 +167,7 @@ export class Backend {
     this.applied = sql;
   }
 
-  private suspend(session: Session, isReadOnly: boolean): void {
+  private suspend(session: BackendSession, isReadOnly: boolean): void {
     this.rollBack();
     if (session.status === 'T')
       session.resumeWith = `BEGIN ISOLATION LEVEL READ COMMITTED, READ ${isReadOnly ? 'ONLY' : 'WRITE'}`;
@@ -180,7 +180,7 @@ export class Backend {
 
   /** Updates the session from an answer, and returns the part of it that the client gets. */
   private finish(
-    session: Session,
+    session: BackendSession,
     text: string,
     sql: string,
     answer: readonly Message[],
@@ -197,7 +197,7 @@ export class Backend {
     if (ready === undefined && !isMidRequest)
       throw unsupported('a statement that crashes PGlite, as deep recursion does');
     session.isMidRequest = isMidRequest;
-    session.status = (ready?.body.toString() ?? session.status) as Session['status'];
+    session.status = (ready?.body.toString() ?? session.status) as BackendSession['status'];
     const hasPortal = answer.some(({ type }) => type === 's');
     session.isPinned ||= error !== undefined || hasPortal || tags.some((tag) => isMidRequest || !STATELESS.test(tag));
     if (session.status === 'I' && !isMidRequest) {
@@ -212,14 +212,14 @@ export class Backend {
     return [...answer.filter(({ type }) => type !== 'A' && type !== 'Z'), ...(ready ? [ready] : [])];
   }
 
-  private followFunctions(session: Session, sql: string, tags: readonly string[]): void {
+  private followFunctions(session: BackendSession, sql: string, tags: readonly string[]): void {
     this.haveFunctionsChanged ||= tags.some((tag) => CHANGES_FUNCTIONS.test(tag));
     if (!this.functions.areCalledBy(sql)) return;
     session.isPinned = session.isChanged = true;
     for (const source of this.functions.sources) addCustomSettings(session, source);
   }
 
-  private notify(sender: Session, body: Buffer): void {
+  private notify(sender: BackendSession, body: Buffer): void {
     for (const session of this.sessions.values()) {
       if (!session.channels.has(stringAt(body, 4))) continue;
       session.notifications.push(message('A', sender.pid, body.subarray(4)));
@@ -227,7 +227,7 @@ export class Backend {
     }
   }
 
-  private readState(session: Session): void {
+  private readState(session: BackendSession): void {
     session.isChanged = false;
     for (const channel of session.channels) this.channels.add(channel);
     const [settings, feature] = this.engine.query(`
@@ -248,14 +248,14 @@ export class Backend {
 }
 
 /** Returns the Parse message of the unnamed statement, if the request needs it from an earlier turn. */
-function lostStatement(session: Session, request: readonly Message[]): Message[] {
+function lostStatement(session: BackendSession, request: readonly Message[]): Message[] {
   const first = request.find((next) => next.body[statementOffset(next) ?? -1] === 0);
   const parse = session.statements.get('');
   return session.isMidRequest || first === undefined || first.type === 'P' || parse === undefined ? [] : [parse];
 }
 
 /** Applies the commands that have succeeded to the session's state. */
-function followCommands(session: Session, sql: string, tags: readonly string[]): void {
+function followCommands(session: BackendSession, sql: string, tags: readonly string[]): void {
   const { channels } = session;
   const listens = sql.matchAll(LISTEN);
   // A SET LOCAL ends with its transaction, and reading the state is slow.
@@ -274,10 +274,10 @@ function followCommands(session: Session, sql: string, tags: readonly string[]):
   }
 }
 
-function addCustomSettings({ customSettings }: Session, sql: string): void {
+function addCustomSettings({ customSettings }: BackendSession, sql: string): void {
   for (const [, name = ''] of sql.matchAll(CUSTOM_SETTING)) customSettings.add(name.toLowerCase());
 }
 
-function settleListens(session: Session, isCommitted: boolean): void {
+function settleListens(session: BackendSession, isCommitted: boolean): void {
   for (const effect of session.onCommit.splice(0)) if (isCommitted) effect();
 }

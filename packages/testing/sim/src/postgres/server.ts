@@ -5,10 +5,10 @@ import { describePackets } from '../node/servers.ts';
 import type { Environment } from '../processes/environment.ts';
 import { type AdvisoryLock, AdvisoryLocks, INTERRUPT, type LockState } from './advisory-locks.ts';
 import { Backend, unsupported } from './backend.ts';
+import { BackendSession } from './backend-session.ts';
 import { startedAt } from './catalog.ts';
 import type { Engine } from './engine.ts';
 import { answerText, decode, type Message } from './messages.ts';
-import { Session } from './session.ts';
 
 /** A transaction that holds up others for this many ticks fails the run. Random faults are shorter by default. */
 const BLOCKED_MAX = 30_000;
@@ -23,10 +23,10 @@ const brief = (sql: string): string => sql.trim().replace(/\s+/g, ' ').slice(0, 
 export class Server {
   private readonly engine: Engine;
   private readonly environment: Environment;
-  private readonly sessions = new Map<number, Session>();
+  private readonly sessions = new Map<number, BackendSession>();
   private readonly locks = new AdvisoryLocks(this.sessions, () => this.serve());
   private readonly backend: Backend;
-  private queue: { readonly session: Session; readonly request: readonly Message[] }[] = [];
+  private queue: { readonly session: BackendSession; readonly request: readonly Message[] }[] = [];
   private blockedTimers: NodeJS.Timeout[] = [];
 
   constructor(engine: Engine, environment: Environment) {
@@ -35,13 +35,13 @@ export class Server {
     this.backend = new Backend(engine, this.sessions);
     engine.query(startedAt(new Date()));
     engine.onRequest = (name, ...args) => {
-      const reply = this.functions(this.backend.current as Session)[name]?.(...args) ?? '';
+      const reply = this.functions(this.backend.current as BackendSession)[name]?.(...args) ?? '';
       return typeof reply === 'string' ? reply : JSON.stringify(reply);
     };
   }
 
   connect(socket: Socket, pid: number): void {
-    const session = new Session(pid, socket);
+    const session = new BackendSession(pid, socket);
     const cancel = (target: number): void => this.locks.cancel(this.sessions.get(target));
     this.sessions.set(pid, session);
     const labelled = (text: string | undefined): string | undefined => (text ? `#${pid} ${brief(text)}` : undefined);
@@ -95,7 +95,7 @@ export class Server {
     return true;
   }
 
-  private answer(session: Session, answer: readonly Message[]): void {
+  private answer(session: BackendSession, answer: readonly Message[]): void {
     session.send(answer);
     const [setting, code, kind] =
       session.status === 'I'
@@ -108,7 +108,7 @@ export class Server {
     if (Number(count) > 0) session.idleTimer = setTimeout(expire, Number(count) * (UNITS[unit] ?? 1));
   }
 
-  private close(session: Session): void {
+  private close(session: BackendSession): void {
     clearTimeout(session.idleTimer);
     clearTimeout(session.wait?.timer);
     this.sessions.delete(session.pid);
@@ -129,7 +129,7 @@ export class Server {
   }
 
   /** Implements the requests in `catalog.ts`. They run inside PGlite, which ignores exceptions. */
-  private functions(session: Session): Record<string, (...args: never[]) => unknown> {
+  private functions(session: BackendSession): Record<string, (...args: never[]) => unknown> {
     const { locks, sessions } = this;
     return {
       lock: (lock: AdvisoryLock, state: LockState) => locks.lock(session, lock, state),

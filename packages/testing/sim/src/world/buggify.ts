@@ -29,11 +29,10 @@ export class Buggify {
 
   ask(label: string): boolean {
     if (this.#isFaultFree) return false;
-    let isOn = this.#isOn.get(label);
-    if (isOn === undefined) {
-      isOn = this.#world.choose(`${BUGGIFY}${label} is on`, RUNS) === RUNS - 1;
-      this.#isOn.set(label, isOn);
-    }
+    const isOn = this.#isOn.getOrInsertComputed(
+      label,
+      () => this.#world.choose(`${BUGGIFY}${label} is on`, RUNS) === RUNS - 1,
+    );
     return isOn && this.#world.choose(`${BUGGIFY}${label}`, TIMES) === TIMES - 1;
   }
 }

@@ -76,8 +76,7 @@ export class NodeLink implements KernelListener {
       await using loader = await system.spawn(InspectorLoader, undefined, { node, restart: 'temporary' });
       await loader.ask.ready();
     };
-    const loading = this.#loaded.get(index) ?? spawn();
-    this.#loaded.set(index, loading);
+    const loading = this.#loaded.getOrInsertComputed(index, () => spawn());
     await loading.catch((error: unknown) => {
       if (this.#loaded.get(index) === loading) this.#loaded.delete(index);
       throw error;

@@ -16,7 +16,7 @@ import { PROBED_BYTES_MIN, sendProbe } from '../state/probe.ts';
 import { includesMajority, isQuorum, quorumOf, readTargets, writeTargets } from '../state/quorum.ts';
 import { assertWritten } from '../state/rules.ts';
 import type { Batch, Pending, Step } from '../state/state.ts';
-import { Outbox } from './outbox.ts';
+import { MessageBatcher } from './message-batcher.ts';
 
 /** A made-up token cannot push the clock to the end of its range. */
 const TOKEN_MAX = 2 ** 52;
@@ -57,7 +57,7 @@ export function runBatch(
   const { now } = step;
   Object.assign(batch, { request, isReserved: false, startedAt: now, sentAt: now, retries: 0 });
   batch.remaining = operations.length;
-  const outbox = new Outbox(step, batch);
+  const outbox = new MessageBatcher(step, batch);
   for (const operation of operations) {
     const index = batch.results.push(null) - 1;
     const admitted = begin(operation, index);
@@ -83,7 +83,7 @@ export function onWritten(step: Step, from: NodeId, { id, indexes }: BodyOf<'wri
 
 /** The clock itself has arrived in the message's envelope. */
 function onClock(step: Step, from: NodeId, batch: Batch): void {
-  const outbox = new Outbox(step, batch);
+  const outbox = new MessageBatcher(step, batch);
   for (const [index, pending] of batch.pending.entries()) {
     if (pending?.phase !== 'clock' || pending.answered.includes(from)) continue;
     pending.answered.push(from);
@@ -95,7 +95,7 @@ function onClock(step: Step, from: NodeId, batch: Batch): void {
 export function onValues(step: Step, from: NodeId, { id, indexes, entries }: BodyOf<'values'>): void {
   const batch = step.state.batches.get(id);
   if (batch === undefined) return;
-  const outbox = new Outbox(step, batch);
+  const outbox = new MessageBatcher(step, batch);
   for (let i = 0; i < indexes.length; i++) {
     const index = indexes[i] as number;
     const pending = batch.pending[index];
@@ -167,7 +167,7 @@ export function restartBatches(step: Step): void {
   }
 }
 
-function dispatch(step: Step, outbox: Outbox, index: number, pending: Pending, retries: number): void {
+function dispatch(step: Step, outbox: MessageBatcher, index: number, pending: Pending, retries: number): void {
   if (pending.phase === 'clock' && mayStamp(step, pending, retries)) {
     pending.phase = 'write';
     pending.entry = newRegister(step, pending.operation);
@@ -198,7 +198,7 @@ function mayStamp({ state: { suspected }, rules }: Step, { quorum, answered }: P
 }
 
 /** Sends the merged entry to the replicas that lacked part of it. Returns whether the read can finish now. */
-function repair(step: Step, outbox: Outbox, index: number, pending: Pending): boolean {
+function repair(step: Step, outbox: MessageBatcher, index: number, pending: Pending): boolean {
   const { operation, quorum, entry, answered, answers } = pending;
   if (entry === null || quorum.repair === 'none') return true;
   const isCurrent = (answer: Entry | null): boolean => covers(answer, entry);
@@ -220,7 +220,7 @@ function repair(step: Step, outbox: Outbox, index: number, pending: Pending): bo
 function resend(step: Step, batch: Batch, retries: number, admits?: (to: NodeId) => boolean): void {
   batch.retries = retries;
   batch.sentAt = step.now;
-  const outbox = new Outbox(step, batch, admits);
+  const outbox = new MessageBatcher(step, batch, admits);
   for (const [index, pending] of batch.pending.entries()) {
     if (pending !== null) dispatch(step, outbox, index, pending, retries);
   }

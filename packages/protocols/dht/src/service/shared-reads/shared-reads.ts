@@ -4,7 +4,7 @@ import type { BareKernel } from '@troupe/actors/host';
 import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
 import type { Operation, Result } from '../../core/data/operations.ts';
-import type { Connection } from '../connection.ts';
+import type { DhtConnection } from '../connection.ts';
 import { type MemberTable, QuorumReader } from './quorum-reader.ts';
 import { ReadBudget } from './read-budget.ts';
 import { OPEN_TIMEOUT, TableRegistry } from './table-registry.ts';
@@ -13,13 +13,13 @@ import { OPEN_TIMEOUT, TableRegistry } from './table-registry.ts';
 const READS_BEFORE_SHARING = threshold('dht.shared-reads.readsBeforeSharing', 4, [1]);
 
 export class SharedReads {
-  readonly #connection: Connection;
+  readonly #connection: DhtConnection;
   readonly #kernel: BareKernel;
   readonly #budget: ReadBudget;
   #reader: QuorumReader | undefined;
   #reads = 0;
 
-  constructor(connection: Connection) {
+  constructor(connection: DhtConnection) {
     const { host, client, description } = connection;
     this.#connection = connection;
     this.#kernel = host.kernel;

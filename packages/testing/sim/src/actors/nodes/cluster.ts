@@ -240,9 +240,7 @@ export class Cluster {
     if (this.options.process?.defers(event)) return true;
     // The main thread runs code before it has a kernel.
     if ((!host.isStarted && host.index !== 0) || this.isPaused(host)) {
-      const held = this.held.get(host);
-      if (held === undefined) this.held.set(host, [event]);
-      else held.push(event);
+      this.held.getOrInsertComputed(host, () => []).push(event);
       return true;
     }
     const until = this.busyUntil[host.index] as number;

@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { BufferedBytes } from '../server/quotas.ts';
 import { serialize } from '../server/source.ts';
-import { Outbox } from './outbox.ts';
 import { Permission } from './permission.ts';
+import { UnconfirmedUpdates } from './unconfirmed-updates.ts';
 
 it("counts a shared event once towards the gateway's budget, until its last outbox lets it go", () => {
   const budget = new BufferedBytes();
   const event = serialize({ value: ['x'.repeat(2 ** 20)], cursor: '1' });
-  function follower(userId: string): Outbox {
-    const outbox = new Outbox({ userId, isIdle: false, grantor: '' }, budget);
+  function follower(userId: string): UnconfirmedUpdates {
+    const outbox = new UnconfirmedUpdates({ userId, isIdle: false, grantor: '' }, budget);
     outbox.push(1, event, new Permission());
     return outbox;
   }
@@ -25,7 +25,10 @@ it("counts a shared event once towards the gateway's budget, until its last outb
 });
 
 function outboxOf(budget: BufferedBytes) {
-  const [outbox, permission] = [new Outbox({ userId: 'ann', isIdle: false, grantor: '' }, budget), new Permission()];
+  const [outbox, permission] = [
+    new UnconfirmedUpdates({ userId: 'ann', isIdle: false, grantor: '' }, budget),
+    new Permission(),
+  ];
   permission.finish();
   const read = () => new Promise<string>((resolve) => outbox.read(outbox.link, ([text]) => resolve(text)));
   return { outbox, permission, read };

@@ -39,7 +39,7 @@ const RESOLVED = Promise.resolve();
 const LAST = '"isLast":true';
 const REPLACED: Batch = [`{${LAST}}`, true];
 
-export class Outbox {
+export class UnconfirmedUpdates {
   /** The characters of all updates, including obsolete ones, which the client counts too. */
   size = 0;
   /** Counts the links. Only the last may read. */

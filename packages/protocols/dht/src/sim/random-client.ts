@@ -53,7 +53,7 @@ export function newClient({ remote, ring }: Workload): DhtClient {
   });
 }
 
-export class Session {
+export class RandomClient {
   readonly #id: number;
   readonly #workload: Workload;
   readonly #client: DhtClient;

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Knave, type KnaveRef, Mover, ODDITIES, type Oddity } from './fixtures/knave.ts';
 import { onEveryHost } from './hosts.ts';
 
-onEveryHost('adversity', { supervision: { intensity: 1_000 } }, (stage) => {
+onEveryHost('misuse', { supervision: { intensity: 1_000 } }, (stage) => {
   const spawn = (node: string, options = {}): Promise<KnaveRef> =>
     stage.system.spawn(Knave, undefined, { node, ...options });
   const codeOf = (promise: Promise<unknown>): Promise<unknown> =>

@@ -52,7 +52,7 @@ export interface SessionSetup {
   readonly onForgotten: (id: string) => void;
 }
 
-export class Session {
+export class EpochHost {
   readonly #setup: SessionSetup;
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();

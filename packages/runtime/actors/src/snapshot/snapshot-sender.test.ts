@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { actorError } from '../errors.ts';
-import { Outbox } from './outbox.ts';
+import { SnapshotSender } from './snapshot-sender.ts';
 
 test('a snapshot is abandoned entirely if one of its messages cannot be queued', () => {
   const ended: string[] = [];
@@ -10,7 +10,7 @@ test('a snapshot is abandoned entirely if one of its messages cannot be queued',
     },
   };
   const kernel = { isUp: () => true, timers: { after() {} } };
-  const outbox = new Outbox(kernel as never, { channel: channel as never, end: (id) => void ended.push(id) });
+  const outbox = new SnapshotSender(kernel as never, { channel: channel as never, end: (id) => void ended.push(id) });
   for (let one = 0; one < 17; one++) {
     outbox.sendControl(0, { op: 'snapshot-refused', id: `${one}`, why: 'timed out', of: '' });
     outbox.sendControl(0, { op: 'snapshot-refused', id: '0', why: 'timed out', of: '' });

@@ -26,7 +26,7 @@ export function orchestratorsKey({ process = '' }: ClientHost, name: string, isC
   return isClustered ? `troupe/saga/cluster/${name}` : `troupe/saga/process/${encodeURIComponent(process)}/${name}`;
 }
 
-export class Connection {
+export class OrchestratorClient {
   readonly #lifetime: Lifetime;
   readonly #host: ClientHost;
   readonly #definition: Pick<AnyDefinition, 'key' | 'name'>;

@@ -17,7 +17,7 @@ interface Writes {
   bytes: number;
 }
 
-export class Outbox {
+export class MessageBatcher {
   readonly #step: Step;
   readonly #batch: Batch;
   readonly #admits: ((to: NodeId) => boolean) | undefined;

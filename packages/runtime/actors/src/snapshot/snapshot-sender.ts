@@ -22,13 +22,13 @@ interface Unsent {
   readonly messages: SnapshotMessage[];
 }
 
-export class Outbox {
+export class SnapshotSender {
   private readonly kernel: Pick<Kernel, 'isUp' | 'timers'>;
   private readonly snapshots: Pick<Snapshots, 'channel' | 'end'>;
   private readonly waiting = new Map<string, Unsent>();
   private isArmed = false;
 
-  constructor(kernel: Outbox['kernel'], snapshots: Outbox['snapshots']) {
+  constructor(kernel: SnapshotSender['kernel'], snapshots: SnapshotSender['snapshots']) {
     this.kernel = kernel;
     this.snapshots = snapshots;
   }

@@ -28,7 +28,7 @@ export interface HandleParts {
   readonly launcher: Launcher | undefined;
 }
 
-export class Roster {
+export class MemberActors {
   private readonly parts: HandleParts;
   private readonly host: ClientHost;
   readonly members: Members;

@@ -9,7 +9,7 @@ const STARTUP_BYTES_MAX = 10_000;
 
 export type Settings = Readonly<Record<string, string>>;
 
-export class Session {
+export class BackendSession {
   readonly pid: number;
   readonly socket: Socket;
   /** The parameters of the startup message, once it has arrived. */

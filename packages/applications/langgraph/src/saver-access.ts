@@ -8,7 +8,7 @@ import { type Directory, openDirectory } from './directory.ts';
 /** The pauses between the attempts of a call, and the time after which none starts, in milliseconds. */
 const RETRY = { min: 20, max: 1_000, timeout: 30_000 } as const;
 
-export class Connection {
+export class SaverAccess {
   private readonly source: System | string;
   private opening: Promise<Directory> | undefined = undefined;
   private closing: Promise<void> | undefined = undefined;
