@@ -55,6 +55,7 @@ interface Stored {
 }
 
 const FORMAT = 1;
+const NO_CODE: CodeClaim = { running: null, latest: 1 };
 const ASK = { timeout: 1_000 } as const;
 /** The pause between two rounds of requests doubles. @units milliseconds */
 const PAUSE = { min: 5, max: 1_000 } as const;
@@ -168,14 +169,17 @@ export class CodeGate {
   }
 
   async #round(): Promise<void> {
-    const { peers, claim } = this.#setup;
+    const { peers, path, claim } = this.#setup;
     const found = await findMembers<CheckedMember>(this.#host, peers.name);
     found.delete(peers.self as never);
     for (const peer of this.#differing.keys()) if (!found.has(peer as never)) this.#differing.delete(peer);
     const asks = Array.from(found, async ([peer, ref]) => {
       if (this.#equal.has(peer) && this.generation > 0) return;
-      const report = await this.#ask(ref, [peers.self, claim()]);
-      if (!isReport(report)) this.#differing.delete(peer);
+      const reply = await this.#ask(ref, [peers.self, claim()]);
+      // A member that lacks this part answers with its status, and so does release 0.8 for any part.
+      const hasNoCode = path.length > 0 && reply !== undefined;
+      const report = isReport(reply) ? reply : hasNoCode ? NO_CODE : undefined;
+      if (report === undefined) this.#differing.delete(peer);
       else if (!this.#isStopped) this.#note(peer, report);
     });
     await Promise.all(asks);
