@@ -6,7 +6,7 @@
  * runs the previous code. Once a majority has accepted an edit, it is the members with the previous code that stop.
  */
 import type { Context } from '@troupe/actors';
-import { CoreProblems } from '@troupe/actors/internal';
+import { CoreProblems, isRevived } from '@troupe/actors/internal';
 import { markFinal } from '@troupe/protocol/internal';
 import {
   type Cancel,
@@ -43,6 +43,7 @@ interface Setup {
   readonly path: readonly string[];
   /** Whether the members of one process must compare too, to learn each other's `oldUpTo`. */
   readonly hasOldLog: boolean;
+  readonly findsLocalPeers: boolean;
   claim(): CodeClaim;
   onPeer(claim: CodeClaim): void;
 }
@@ -85,7 +86,7 @@ export class CodeGate {
   #isStopped = false;
 
   constructor(ctx: Context, setup: Setup) {
-    const { peers, code, store, path, hasOldLog } = setup;
+    const { peers, code, store, path, hasOldLog, findsLocalPeers } = setup;
     this.#ctx = ctx;
     this.#host = clientHost(ctx);
     this.#setup = setup;
@@ -96,8 +97,10 @@ export class CodeGate {
     const stored = bytes && (plainFromBytes(bytes) as Stored);
     this.#stored = stored?.format === FORMAT ? stored : undefined;
     this.#isEdited = editedKeys(code.all, this.#stored?.code).length > 0;
-    if (!peers.isClustered || (this.#stored !== undefined && !this.#isEdited)) this.#accept();
-    if (!peers.isClustered && !hasOldLog) return;
+    // A thread that restarts loads the program's files again, and they may have changed since the other threads did.
+    const mayDiffer = peers.isClustered || (findsLocalPeers && this.#isEdited && isRevived(ctx, false));
+    if (!mayDiffer || (this.#stored !== undefined && !this.#isEdited)) this.#accept();
+    if (!mayDiffer && !hasOldLog) return;
     this.excludes = (peer) => {
       if (this.#equal.has(peer) && !this.isWaiting) return false;
       this.#schedule();

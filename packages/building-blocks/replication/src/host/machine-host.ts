@@ -58,7 +58,17 @@ export class MachineHost<Whole = unknown> {
   #hasInitialState = true;
 
   constructor(ctx: Context, engine: Engine<Whole>) {
-    const { store, path = [], code, peers, position, hash, lastAtStart, answeredUpTo } = engine;
+    const {
+      store,
+      path = [],
+      code,
+      peers,
+      position,
+      hash,
+      lastAtStart,
+      answeredUpTo,
+      findsLocalPeers = false,
+    } = engine;
     const nameOf = (value: string): string => [value, ...path].join('/');
     const oldUpTo = (): number =>
       lastAtStart !== undefined && this.replay?.hasCrashed ? this.replay.history.oldUpTo : 0;
@@ -90,7 +100,8 @@ export class MachineHost<Whole = unknown> {
       code,
       store,
       path,
-      hasOldLog: engine.findsLocalPeers === true && oldUpTo() > 0,
+      findsLocalPeers,
+      hasOldLog: findsLocalPeers && oldUpTo() > 0,
       claim: () => this.versions.report(engine.versions.latest),
       onPeer: ({ oldUpTo = 0 }) => this.replay?.history.extendTo(oldUpTo),
     });
