@@ -63,12 +63,13 @@ export class TaskLoop {
       this.phase = this.publish();
     }
     if (this.phase !== 'ready') return;
-    this.queueSteps();
+    // A task that started in a turn's last step would have its outcome published after other tasks' leftover work.
+    if (this.steps === 0) return this.queueSteps();
     if (this.now < this.turnEndsAt && (this.link.claim() || (this.awaitTask() && this.link.claim()))) this.run();
   };
 
   private queueSteps(): void {
-    if (this.steps === 0) for (; this.steps < STEPS_PER_TURN; this.steps++) setImmediate(this.step);
+    for (; this.steps < STEPS_PER_TURN; this.steps++) setImmediate(this.step);
   }
 
   private continueAs(phase: TaskLoop['phase']): void {
