@@ -1,3 +1,5 @@
+import { setImmediate } from 'node:timers/promises';
+import { queryObjects } from 'node:v8';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { InputDecoder, InputEncoder } from './input-stream.ts';
@@ -79,4 +81,19 @@ it('encodes an input whose getter submits another task, and goes on after a reje
     };
     expect(echo(nested)).toEqual({ a: round, b: { c: round } });
   }
+});
+
+it('does not keep the shared memory of an input alive', async () => {
+  const encoder = new InputEncoder();
+  const encodeShared = (): WeakRef<object> => {
+    const memory = new SharedArrayBuffer(8);
+    expect(encoder.encode({ memory }).moved).toHaveLength(1);
+    return new WeakRef(memory);
+  };
+  const memory = encodeShared();
+  await setImmediate();
+  // This runs a full garbage collection.
+  queryObjects(InputEncoder, { format: 'count' });
+  expect(memory.deref()).toBeUndefined();
+  expect(encoder.encode(1).moved).toEqual([]);
 });
