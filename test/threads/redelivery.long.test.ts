@@ -235,6 +235,7 @@ describe('with redeliver: begun', () => {
       const { run, journal } = await start('begun');
       await using _ = run;
       const other = await run.system.spawn(Journal, file, { node: 'n1', restart: 'permanent', shutdown: 50 });
+      withLeftovers(run.system);
       other.tell.noteAndWait({ n: 1 });
       await until(() => lines().length === 1);
       journal.tell[exit]('exit');

@@ -1,4 +1,4 @@
-/** A program that runs the shutdown scenario named by its argument, and prints the results. Run by `ends.long.test.ts`. */
+/** A program that runs the shutdown scenario named by its argument, and prints the results. Run by `process-exit.long.test.ts`. */
 
 import { createHook } from 'node:async_hooks';
 import { createServer } from 'node:http';

@@ -1,7 +1,7 @@
 /** Reads the threads' rings of results on the main thread, as a node reads its inbound rings. */
 
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate } from 'node:timers';
+import { asyncScope } from '@troupe/actors';
 import { createDoorbellMemory, Doorbell, Pump } from '../ring/index.ts';
 import { soon } from '../runtime/soon.ts';
 import { sharedNow } from './shared-clock.ts';
@@ -53,7 +53,7 @@ export class ResultPump {
   constructor(cores: number, owner: ResultOwner) {
     this.doorbell = new PoolDoorbell(this.doorbellMemory, owner, () => this.pump.wake());
     const immediate = (task: () => void): void => void setImmediate(task);
-    const outside = AsyncLocalStorage.snapshot();
+    const { outside } = asyncScope();
     const scheduler = { microtask: soon, immediate, outside, now: sharedNow, arrived: () => owner.onResults() };
     this.pump = new Pump(this.doorbell, scheduler, { cores, framesPerRingMax: RESULTS_PER_TURN });
   }
