@@ -134,7 +134,7 @@ export class Chaos {
     }
     for (let i = 0; i < NOTES_FOR_GUESTS; i++) this.tell(guest, 'note');
     await system.stop(guest).catch((error) => {
-      if (error.code !== 'TROUPE_NODE_DOWN') throw error;
+      if (!['TROUPE_NODE_DOWN', 'TROUPE_MESSAGES_DISCARDED'].includes(error.code)) throw error;
     });
     this.next.delete(guest);
   }
