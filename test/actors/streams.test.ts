@@ -4,7 +4,7 @@ import { collectGarbage } from '../garbage.ts';
 import { Reader, Streamer } from './fixtures/streamer.ts';
 import { Undeclared } from './fixtures/undeclared.ts';
 import { Worker } from './fixtures/worker.ts';
-import { BRIEF, onEveryHost } from './hosts.ts';
+import { BRIEF, discard, onEveryHost } from './hosts.ts';
 
 async function collect<T>(stream: AsyncIterable<T>): Promise<T[]> {
   const items: T[] = [];
@@ -367,7 +367,7 @@ onEveryHost('streams', {}, (stage) => {
       const reader = await stage.system.spawn(Reader, undefined, { node: stage.here, shutdown: 50 });
       reader.tell.readOn(streamer);
       await stage.until(async () => (await streamer.ask.made()) > 1);
-      await stage.system.stop(reader);
+      await discard(stage.system, reader);
       expect(await stage.lines(1)).toEqual(['finally']);
     });
   });
