@@ -122,7 +122,7 @@ describe('a snapshot with whenIdle', () => {
 
   it('names the suspended actor if it times out', async () => {
     await using system = await createSystem();
-    const keeper = await system.spawn(Keeper, undefined, { name: 'sleeper' });
+    const keeper = await system.spawn(Keeper, undefined, { name: 'sleeper', shutdown: 'kill' });
     keeper.tell.sleep(60_000);
     await new Promise((resolve) => setTimeout(resolve, 20));
     const data = await system.snapshot({ whenIdle: true, timeout: 100 }).then(nothing, dataOf);
@@ -131,7 +131,7 @@ describe('a snapshot with whenIdle', () => {
 
   it('stops waiting when the system shuts down or its signal aborts', async () => {
     const system = await createSystem();
-    const keeper = await system.spawn(Keeper);
+    const keeper = await system.spawn(Keeper, undefined, { shutdown: 'kill' });
     keeper.tell.sleep(60_000);
     const controller = new AbortController();
     const snapshots = system.kernel.use(Snapshots);

@@ -3,6 +3,7 @@
 import { createSystem, type RefOf, type System } from 'troupe';
 import { type ActorSnapshot, decodeSnapshot, encodeSnapshot, type SystemSnapshot } from 'troupe/snapshot';
 import { describe, expect, it } from 'vitest';
+import { withLeftovers } from '../leftovers.ts';
 import { until } from '../until.ts';
 import { Hasty, Payer, Porter, Shelf, Vault } from './fixtures/asks.ts';
 
@@ -16,7 +17,7 @@ for (const [host, nodes, here, there] of [
 ] as const) {
   describe(`in a snapshot, ${host},`, () => {
     const create = (restore?: SystemSnapshot) =>
-      createSystem({ nodes, logLevel: 'fatal', ...(restore && { restore: stored(restore) }) });
+      createSystem({ nodes, logLevel: 'fatal', ...(restore && { restore: stored(restore) }) }).then(withLeftovers);
 
     it.each(['stashed', 'in the mailbox'])('an ask that timed out while %s is omitted', async (where) => {
       const snapshot = await (async () => {
@@ -57,7 +58,7 @@ for (const [host, nodes, here, there] of [
 
     it('an actor with an unawaited ask or sleep is suspended: it cannot be restored, and whenIdle waits for it', async () => {
       await using system = await create();
-      const vault = await system.spawn(Vault, undefined, { node: here });
+      const vault = await system.spawn(Vault, undefined, { node: here, shutdown: 'kill' });
       const hasty = await system.spawn(Hasty, undefined, { node: there, name: 'hasty' });
       vault.tell.rest();
       await until(() => system.counters().get(here)?.begun === 1);
