@@ -32,6 +32,9 @@ export const RaftList1 = raft.defineRaft(import.meta, 'RaftList1', list(1), RAFT
 export const RaftList2 = raft.defineRaft(import.meta, 'RaftList2', list(2), RAFT);
 export const PaxosList1 = paxos.definePaxos(import.meta, 'PaxosList1', list(1), PAXOS);
 export const PaxosList2 = paxos.definePaxos(import.meta, 'PaxosList2', list(2), PAXOS);
+/** These differ from version 1 only in their label, so they are no edit, and can run beside it. */
+export const RaftRelabelled = raft.defineRaft(import.meta, 'RaftRelabelled', { ...list(1), version: '2' }, RAFT);
+export const PaxosRelabelled = paxos.definePaxos(import.meta, 'PaxosRelabelled', { ...list(1), version: '2' }, PAXOS);
 export const PbftList1 = pbft.definePbft(import.meta, 'PbftList1', list(1), PBFT);
 export const PbftList2 = pbft.definePbft(import.meta, 'PbftList2', list(2), PBFT);
 
@@ -55,7 +58,7 @@ export interface Protocol {
   readonly position: string;
   /** The indication of a new leader. */
   readonly leaderEvent: string;
-  start(system: System, version: 1 | 2, acceptMachine: boolean): Promise<Handle>;
+  start(system: System, version: 1 | 2 | 'relabelled', acceptMachine: boolean): Promise<Handle>;
 }
 
 const THREE = ['a', 'b', 'c'];
@@ -71,7 +74,7 @@ export const protocols: Readonly<Record<string, Protocol>> = {
     start: (system, version, acceptMachine) =>
       raft.start(system, {
         ...common,
-        machine: version === 1 ? RaftList1 : RaftList2,
+        machine: { 1: RaftList1, 2: RaftList2, relabelled: RaftRelabelled }[version],
         processes: THREE,
         acceptMachine,
       }),
@@ -83,7 +86,7 @@ export const protocols: Readonly<Record<string, Protocol>> = {
     start: (system, version, acceptMachine) =>
       paxos.start(system, {
         ...common,
-        machine: version === 1 ? PaxosList1 : PaxosList2,
+        machine: { 1: PaxosList1, 2: PaxosList2, relabelled: PaxosRelabelled }[version],
         processes: THREE,
         acceptMachine,
       }),

@@ -80,7 +80,7 @@ describe.each<[string, Subject['start']]>([
         await propose(world, 'lower case');
         await world.upgrade(
           'c',
-          main((system) => protocol.start(system, 2, true)),
+          main((system) => protocol.start(system, 'relabelled', true)),
         );
         const skipped = { c: expect.stringContaining('version') };
         expect(await compare(world)).toMatchObject({ matching: ['a', 'b'], differing: [], skipped });
