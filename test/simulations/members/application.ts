@@ -38,7 +38,8 @@ const list: List = {
 
 /** Every version stands for its own module. The settings are small, so that new members receive snapshots. */
 function define<State>(version: number, machine: List<State>): Record<Engine, Start> {
-  const meta = (engine: Engine) => ({ url: `${import.meta.url}?${engine}-${version}` });
+  // This file holds both programs, so its fingerprints describe neither.
+  const meta = (engine: Engine) => ({ url: `${import.meta.url}?${engine}-${version}`, hashes: '{}' });
   const onRaft = raft.defineRaft(meta('raft'), 'List', machine, { raft: { snapshotEntries: 12, retainedEntries: 4 } });
   const onPaxos = paxos.definePaxos(meta('paxos'), 'List', machine, { paxos: { snapshotSlots: 12 } });
   const onPbft = pbft.definePbft(meta('pbft'), 'List', machine, {

@@ -19,7 +19,11 @@ async function cancel(world: World): Promise<void> {
     observed.reached.add(`a message is cancelled while it is ${state}`);
     world.completed();
   };
-  await Promise.all(listed.filter(() => world.choose('cancel', 2) === 1).map(cancelOne));
+  // A cancellation frees the id, so a producer that is still repeating a job would enqueue it again.
+  const chosen = listed.filter(
+    ({ payload }) => world.choose('cancel', 2) === 1 && observed.acknowledged.has(payload.number),
+  );
+  await Promise.all(chosen.map(cancelOne));
 }
 
 async function pause(world: World): Promise<void> {
