@@ -12,7 +12,8 @@ export const PACKAGES = [
   'kysely@0.29.10',
   'lowdb@7.0.1',
   'pg@8.23.1',
-  'pg-boss@12.45.0',
+  // Release 12.45 calls perf_hooks.createHistogram, which the simulator rejects.
+  'pg-boss@12.40.0',
   'postgres@4.4.0',
   'reflect-metadata@0.2.2',
   'rxjs@7.8.2',
