@@ -143,7 +143,7 @@ onEveryHost('streams', {}, (stage) => {
       });
 
       it('if the reader has stopped waiting', async () => {
-        const reader = await stage.system.spawn(Reader, undefined, { node: stage.here });
+        const reader = await stage.system.spawn(Reader, undefined, { node: stage.here, shutdown: 'kill' });
         reader.tell.readLate({ of: await undeclared(), what });
         await stage.lines(1);
         await stage.system.stop(reader);
