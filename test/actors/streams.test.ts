@@ -350,7 +350,7 @@ onEveryHost('streams', {}, (stage) => {
     });
 
     it('reports the stop if its reader is told to stop before it opens', async () => {
-      const busy = await stage.system.spawn(Worker, stage.journal, { node: stage.there });
+      const busy = await stage.system.spawn(Worker, stage.journal, { node: stage.there, ...BRIEF });
       busy.tell.waitForAbort();
       await stage.lines(1);
       const reader = await stage.system.spawn(Worker, stage.journal, { node: stage.here, ...BRIEF });
