@@ -26,6 +26,8 @@ const WRITE_BYTES = threshold('saga.session.writeBytes', 2 ** 20, [1, 64, 1_024]
 const LATE_MILLISECONDS = 500;
 /** How long such a timer then waits, so that the answers that have arrived meanwhile come first. @units milliseconds */
 const CATCH_UP_MILLISECONDS = 50;
+/** An action that `cancel` has aborted is logged if it is still running after this time. @units milliseconds */
+const ABORT_IGNORED_MILLISECONDS = 30_000;
 
 /** One version of a definition. */
 export interface Version {
@@ -56,7 +58,7 @@ export class EpochHost {
   readonly #setup: SessionSetup;
   readonly #driver: CoreDriver<Orchestrator>;
   readonly #timers = new Map<number, Cancel>();
-  readonly #attempts = new Map<number, Pick<Attempt, 'abort' | 'delayedStart'>>();
+  readonly #attempts = new Map<number, Pick<Attempt, 'abort' | 'delayedStart' | 'outcome'>>();
   /** The tokens of the attempts whose failure waits for `flushMailbox`. They no longer time out. */
   readonly #failing = new Set<number>();
   readonly #replies = new Map<RequestId, (reply: SagaReply) => void>();
@@ -219,6 +221,7 @@ export class EpochHost {
     if (request.kind === 'abort') {
       const attempt = this.#attempts.get(request.token);
       if (request.reason !== 'cancel') this.#attempts.delete(request.token);
+      else if (attempt !== undefined) this.#logIfIgnored(request.token, attempt.outcome);
       attempt?.abort(abortError(request.reason));
       if (request.reason === 'shutdown' && this.state.shutdown !== 'stopped')
         host.soon(() => onInterrupted(request.id));
@@ -240,6 +243,17 @@ export class EpochHost {
       }
       if (this.#attempts.delete(token)) this.#driver.replied(this.now(), token, outcome);
     });
+  }
+
+  #logIfIgnored(token: number, outcome: Promise<unknown>): void {
+    const { host } = this.#setup;
+    const cancel = host.after(ABORT_IGNORED_MILLISECONDS, () => {
+      const activity = this.state.activities.get(token);
+      if (this.#isStopping || !activity?.isCancelled) return;
+      const step = this.state.runs.get(activity.id)?.latest.steps[activity.step]?.name;
+      host.log.warn({ saga: activity.id, step }, 'Compensations wait for a cancelled action that ignores its signal.');
+    });
+    void outcome.then(cancel);
   }
 }
 
