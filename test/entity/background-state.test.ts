@@ -1,6 +1,6 @@
 /** Background work can read the state of its handler, and gets an error if it changes it. */
 
-import { defineEntity } from 'troupe/entity';
+import { type BackgroundContext, defineEntity } from 'troupe/entity';
 import { expect, it } from 'vitest';
 import { start, watch } from './fixtures/kit.ts';
 
@@ -14,13 +14,18 @@ const init = () => ({
 });
 type State = ReturnType<typeof init>;
 
-let work: (state: State) => unknown;
+let work: (state: State, task: BackgroundContext) => unknown;
+let logs: readonly unknown[];
 let result: { outcome: unknown };
 const Chat = defineEntity(import.meta, 'Chat', {
   init,
   on: {
     prompt(state, _none: undefined, ctx) {
-      ctx.background('turn', (task) => (result = watch(task.sleep(10).then(() => work(state)))));
+      ctx.background('turn', (task) => {
+        const done = task.sleep(10).then(() => work(state, task));
+        result = watch(done);
+        return done;
+      });
       state.turns.push({ text: 'b' });
     },
     tag: (state, tag: string) => void state.tags.add(tag),
@@ -31,6 +36,7 @@ const prompted = { ...init(), turns: [{ text: 'a' }, { text: 'b' }] };
 
 async function run(code: typeof work) {
   const { system } = await start([Chat]);
+  logs = system.logs;
   const { ask } = system.entity(Chat, 'ann');
   work = code;
   await ask.prompt();
@@ -51,6 +57,21 @@ it.each<[string, typeof work]>([
   expect(result.outcome).toBeInstanceOf(Error);
   await ask.tag('old');
   expect(await ask.get()).toEqual({ ...prompted, tags: new Set(['new', 'old']) });
+});
+
+it('rejects the next call of work that has changed binary data, and lets it report that', async () => {
+  const ask = await run(async (state, task) => {
+    const { ask, send } = task.entity(Chat, 'ann');
+    await ask.tag('before');
+    state.bytes.fill(9);
+    await send.tag('done').catch(({ code }) => ask.tag(code));
+  });
+  expect(await ask.get()).toEqual({ ...prompted, tags: new Set(['new', 'before', 'TROUPE_ENTITY_READ_ONLY']) });
+});
+
+it('fails work that ends after a change of binary data', async () => {
+  await run((state) => state.bytes.fill(9));
+  expect(logs).toMatchObject([{ level: 'error', fields: { err: { code: 'TROUPE_ENTITY_READ_ONLY' } } }]);
 });
 
 it('lets the work copy and send the state', async () => {

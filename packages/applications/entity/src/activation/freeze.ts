@@ -1,10 +1,11 @@
 /** Makes a state that its handler has left to background work read-only, so that a change throws instead of being lost. */
 
 import { entityError } from '../errors.ts';
+import { tryEncode } from './working-state.ts';
 
 function rejectChange(): never {
   const message =
-    "Cannot change an entity's state after its handler has returned. Ask the entity to change it, or work on a copy.";
+    "Cannot change an entity's state after its handler has returned, because the change would not be saved. Ask the entity to change it, or work on a copy.";
   throw entityError('TROUPE_ENTITY_READ_ONLY', message);
 }
 
@@ -21,8 +22,13 @@ const GUARDS = new Map<unknown, PropertyDescriptorMap>([
   [Date.prototype, guards(Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set')))],
 ]);
 
-/** Binary data cannot be frozen. Instances of other classes are skipped too, because a read may fill their caches. */
-export function freezeState(state: unknown): void {
+/**
+ * Binary data cannot be frozen. Instances of other classes are skipped too, because a read may fill their caches.
+ *
+ * @param bytes The encoding of the state.
+ * @returns If it has skipped anything, a function that throws TROUPE_ENTITY_READ_ONLY once after each change.
+ */
+export function freezeState(state: unknown, bytes: Uint8Array): (() => void) | undefined {
   const objects = new Set<object>();
   const add = (value: unknown): void => void (typeof value === 'object' && value !== null && objects.add(value));
   add(state);
@@ -33,4 +39,10 @@ export function freezeState(state: unknown): void {
     (object instanceof Map || object instanceof Set ? object.values().toArray() : Object.values(object)).forEach(add);
     Object.freeze(Object.isExtensible(object) ? Object.defineProperties(object, methods) : object);
   }
+  if (objects.values().every((object) => GUARDS.has(Object.getPrototypeOf(object)))) return undefined;
+  return () => {
+    const before = bytes;
+    bytes = tryEncode(state);
+    if (Buffer.compare(before, bytes) !== 0) rejectChange();
+  };
 }

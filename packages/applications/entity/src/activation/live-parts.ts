@@ -2,6 +2,7 @@
 
 import { actorError, optionInvalid, type Resource } from '@troupe/actors';
 import { checkResource, ResourceSet, Shutdown } from '@troupe/actors/host';
+import { isTroupeError } from '@troupe/protocol';
 import { compareSequences, type Sequence } from '../data/record.ts';
 import type { PassivationReason } from '../definition/define-entity.ts';
 import { OutputGate } from '../delivery/output-gate.ts';
@@ -51,6 +52,7 @@ export class LiveParts {
     const { activation } = this;
     const gate = new OutputGate(activation, false);
     if (activation.namespace === 'entity') gate.task = this.now();
+    gate.checkState = () => starter.checkLeftState?.();
     const context = activation.kernel.current.interceptor && starter.messageContext;
     this.cancelTask(name);
     this.tasks.set(name, gate);
@@ -58,14 +60,15 @@ export class LiveParts {
     const run = async (): Promise<void> => {
       try {
         if (!gate.isAborted && !activation.isClosed) await work(new CallContext(gate, 'background'));
+        gate.checkState?.();
       } catch (err) {
-        if (!gate.isAborted) activation.log.error({ name, err }, 'background work of an entity failed');
+        if (!gate.isAborted || isTroupeError(err, 'TROUPE_ENTITY_READ_ONLY'))
+          activation.log.error({ name, err }, 'background work of an entity failed');
       }
       gate.end();
       if (this.tasks.get(name) === gate) this.tasks.delete(name);
       this.unfinished.delete(gate);
       this.onEnded(gate);
-      if (starter.leftState !== undefined) reportChange(activation, ...starter.leftState, 'background work', name);
     };
     const { current } = activation.kernel;
     const traced = (): unknown => (context && current.interceptor ? current.interceptor.resume(context, run) : run());
