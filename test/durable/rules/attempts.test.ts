@@ -9,13 +9,15 @@ import { HOUR, type Incident, MINUTE, openApplication } from './incidents.fixtur
 
 const AMBIGUOUS = 'TROUPE_ENTITY_TELL_AMBIGUOUS';
 type Payload = string | number | boolean | object;
-type Call = readonly [kind: 'add' | 'set', payload: Payload];
+/** `undo` is called with an ask, and the others with a tell. */
+type Call = readonly [kind: 'add' | 'set' | 'undo', payload: Payload];
 
 const Journal = defineEntity(import.meta, 'Journal', {
   init: () => [] as Call[],
   on: {
     add: (calls, payload: Payload) => void calls.push(['add', payload]),
     set: (calls, payload: Payload) => void calls.push(['set', payload]),
+    undo: (calls, payload: Payload) => void calls.push(['undo', payload]),
     calls: (calls) => calls,
   },
 });
@@ -25,16 +27,20 @@ describe.each(['step', 'job'])('a %s', (kind) => {
   /** Runs work whose attempts send these tells. All but the last throw, or wait for an incident. */
   async function run(attempts: readonly (readonly Call[])[], end: 'throw' | Incident) {
     let started = 0;
-    async function attempt(tell: () => typeof journal.tell): Promise<void> {
-      for (const [handler, payload] of attempts[started++] ?? attempts.at(-1) ?? []) tell()[handler](payload);
+    async function attempt(ref: typeof journal, tell = (own: typeof ref) => own.tell): Promise<void> {
+      for (const [handler, payload] of attempts[started++] ?? attempts.at(-1) ?? [])
+        if (handler === 'undo') await ref.ask.undo(payload);
+        else tell(ref)[handler](payload);
       if (started >= attempts.length) return;
       await (end === 'throw' ? Promise.reject(new Error('HTTP 503')) : new Promise(() => {}));
     }
     const Work = defineWorkflow(import.meta, 'Work', (flow) =>
-      flow.step('work', ({ ctx }) => attempt(() => ctx.tell(Journal, '')), { timeout: 10 * MINUTE }),
+      flow.step('work', ({ ctx }) => attempt(ctx.entity(Journal, ''), (ref) => ctx.tell(ref)), {
+        timeout: 10 * MINUTE,
+      }),
     );
     await using kit = await openApplication({ entities: [Journal], queues: [Jobs], workflows: [Work] }, ({ queues }) =>
-      queues.consume(Jobs, (job) => attempt(() => job.entity(Journal, '').tell)),
+      queues.consume(Jobs, (job) => attempt(job.entity(Journal, ''))),
     );
     const journal = kit.system.entity(Journal, '');
     await (kind === 'job' ? kit.app.queues.enqueue(Jobs, null) : kit.app.workflows.begin(Work, undefined, { id: 'r' }));
@@ -87,6 +93,34 @@ describe.each(['step', 'job'])('a %s', (kind) => {
         end,
       ),
     ).toEqual({ code: AMBIGUOUS, applied: [note, debit(1)], afterRetry: [note, debit(1), debit(2), last] });
+  });
+
+  describe.each(['stop', 'crash', 'downtime'] as const)('that a %s has interrupted', (end) => {
+    const [debit, credit, undo]: [Call, Call, Call] = [
+      ['add', -5],
+      ['add', 5],
+      ['undo', 5],
+    ];
+
+    it.each<[string, Call[], Call[]]>([
+      ['leaves out a tell', [debit, credit], [debit]],
+      ['leaves out an ask after a tell', [debit, undo], [debit]],
+      ['leaves out an ask between two tells', [debit, undo, credit], [debit, credit]],
+      ['swaps two tells', [debit, credit], [credit, debit]],
+    ])('is rejected if it %s', async (_what, first, second) => {
+      expect(await run([first, second], end)).toEqual({ code: AMBIGUOUS, applied: first, afterRetry: first });
+    });
+
+    it('repeats its asks and applies its tells once', async () => {
+      const result = await run(
+        [
+          [debit, undo],
+          [debit, undo, credit],
+        ],
+        end,
+      );
+      expect(result).toMatchObject({ code: undefined, applied: [debit, undo, undo, credit] });
+    });
   });
 
   it('is rejected for a tell that differs after hundreds of equal ones', async () => {
