@@ -1,11 +1,13 @@
 /** A cancelled job gives up its deduplication id. */
 import * as fc from 'fast-check';
-import { defineQueue } from 'troupe/queue';
+import { defineQueue, type Enqueued } from 'troupe/queue';
+import { defineSaga, start, steps } from 'troupe/saga';
 import { expect, it } from 'vitest';
 import { briefIncident, HOUR, openApplication } from '../durable/rules/incidents.fixture.ts';
 import { repetitions } from '../repetitions.ts';
 
 const Reminders = defineQueue<string>(import.meta, 'Reminders');
+const Orders = defineQueue<null>(import.meta, 'Orders', { retry: { attempts: 2, backoff: { min: HOUR, max: HOUR } } });
 
 const action = fc.record({
   verb: fc.constantFrom('enqueue', 'enqueue', 'enqueue', 'cancel by id', 'cancel by deduplication id', 'purge'),
@@ -36,4 +38,27 @@ it('runs the job that replaces a cancelled one once, whatever happens', async ()
     expect(sent.toSorted()).toEqual([...waiting.keys()].sort());
   });
   await fc.assert(property, { numRuns: repetitions(40) });
+});
+
+it.each(['job', 'saga'])('does not let the retry of a %s bring back the job that it has enqueued', async (caller) => {
+  await using kit = await openApplication({ queues: [Reminders, Orders] });
+  const [{ queues }, results] = [kit.app, [] as Enqueued[]];
+  async function attempt(key: string): Promise<void> {
+    const result = await queues.enqueue(Reminders, 'ann', { deduplicationId: `remind/${key}` });
+    if (results.push(result) === 1) throw new Error('HTTP 503');
+  }
+  const retry = { attempts: 2, backoff: { min: HOUR, max: HOUR } };
+  const saga = defineSaga(
+    import.meta,
+    caller,
+    steps<null>().step('remind', { action: ({ uniqueKey }) => attempt(uniqueKey), retry }),
+  );
+  queues.consume(Orders, ({ uniqueId }) => attempt(uniqueId));
+  if (caller === 'job') await queues.enqueue(Orders, null);
+  else await (await start(kit.system, { saga, storage: 'memory' })).begin(null, { id: 'a' });
+  await kit.system.advance(1_000);
+  expect(await queues.cancel(Reminders, results[0]?.id ?? 0)).toBe('ready');
+  await kit.system.advance(2 * HOUR);
+  expect(results.map(({ isDuplicate }) => isDuplicate)).toEqual([false, true]);
+  expect(await queues.stats(Reminders)).toMatchObject({ depth: 0 });
 });

@@ -39,6 +39,24 @@ it('does not let a late repeat of a cancel delete a later message', async () => 
   expect(await ask.get()).toBe('ready');
 });
 
+it('does not let the retry of an enqueue bring a cancelled message back', async () => {
+  const { ann, clientOf } = await serve();
+  const { ask } = ann.job('j');
+  let cancels = 0;
+  const cancelBeforeRetry: typeof fetch = async (request, init) => {
+    const response = await fetch(request, init);
+    await response.clone().text();
+    if (cancels > 0 || (await ask.get()) === null) return response;
+    cancels++;
+    await ask.cancel();
+    throw new TypeError('fetch failed');
+  };
+  await clientOf('ann', { fetch: cancelBeforeRetry }).job('j').ask.add('work');
+  expect([cancels, await ask.get()]).toEqual([1, null]);
+  await ask.add('other work');
+  expect(await ask.get()).toBe('ready');
+});
+
 it("keeps one user's request ids and messages apart from another's", async () => {
   const { ann, clientOf } = await serve();
   const bob = clientOf('bob');

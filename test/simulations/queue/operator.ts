@@ -19,9 +19,8 @@ async function cancel(world: World): Promise<void> {
     observed.reached.add(`a message is cancelled while it is ${state}`);
     world.completed();
   };
-  // A cancellation frees the id, so a producer that is still repeating a job would enqueue it again.
   const chosen = listed.filter(
-    ({ payload }) => world.choose('cancel', 2) === 1 && observed.acknowledged.has(payload.number),
+    ({ payload }) => world.choose('cancel', 2) === 1 && !observed.mayBeRepeated.has(payload.number),
   );
   await Promise.all(chosen.map(cancelOne));
 }
@@ -44,7 +43,10 @@ async function purge(world: World): Promise<void> {
   await send(world, [job]);
   const selector = { deduplicationId: `job-${job.number}` };
   const stored = await insist(world, 'get', ({ queues }) => queues.get(source, selector));
+  observed.isPurging = observed.target === 'queue';
+  while (observed.isPurging && observed.mayBeRepeated.size > 0) await world.sleep(50);
   await insist(world, 'purge', ({ queues }) => queues.purge(source));
+  observed.isPurging = false;
   for (let number = 1; number <= observed.lastNumber; number++) observed.mayBeRemoved.add(number);
   if (stored === undefined || world.now >= dueAt) return;
   observed.removed.add(job.number);

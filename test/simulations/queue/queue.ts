@@ -79,9 +79,11 @@ const simulation: ProcessSimulation<{ a: Application }, Run> = defineProcessSimu
 
 async function burst(world: World): Promise<void> {
   const { observed } = world;
+  while (observed.isPurging) await world.sleep(50);
   // Each job of a topic is handled twice.
   const length = (observed.target === 'queue' ? 10 : 6) + world.choose('burst', 8);
   const jobs = Array.from({ length }, () => newJob(world));
+  for (const { number } of jobs) observed.mayBeRepeated.add(number);
   await send(world, jobs);
   const [first] = jobs;
   if (observed.target === 'queue') {
@@ -90,6 +92,7 @@ async function burst(world: World): Promise<void> {
   }
   if (first?.number === 1 && observed.acknowledged.has(1))
     await insist(world, 'send job 1 again', (application) => submit(observed, application, first));
+  for (const { number } of jobs) observed.mayBeRepeated.delete(number);
 }
 
 /** Waits for the consumers, does what needs a quiet queue, and reads the final state. */

@@ -63,6 +63,10 @@ export class Run {
   readonly removed: Set<number> = new Set();
   /** During a pause, the number of the last job that was sent before it. */
   pausedAfter: number = Infinity;
+  /** The jobs of the bursts in progress. A removal frees a job's id, so its producer's repeat would enqueue it again. */
+  readonly mayBeRepeated: Set<number> = new Set();
+  /** While it is set, no burst begins. */
+  isPurging = false;
   rejectedWithoutFaults: Job | undefined = undefined;
   releasedTogether: readonly Job[] = [];
   /** The times at which a schedule has enqueued. */

@@ -26,7 +26,7 @@ import {
   type State,
 } from '../data/format.ts';
 import { capacityOf, type IntakeValue, ITEM_MESSAGES_MAX, parseNote } from '../data/intake.ts';
-import { type AddResult, type NewMessage, repeatOf } from '../data/new-message.ts';
+import { type AddResult, idsOf, type NewMessage, repeatOf } from '../data/new-message.ts';
 import type { Admitted } from '../entity/admission.ts';
 import { type QueueRef, type QueueStats, statsOf } from '../entity/queue-entity.ts';
 import { unconfirmed } from '../errors.ts';
@@ -256,7 +256,8 @@ export class IntakeClient {
 }
 
 /** Returns the keys of the items that show an earlier message with the same deduplication id. */
-const keysOf = ({ deduplicationId: id }: NewMessage): string[] => (id === undefined ? [] : [KEYS.id(id), noteKey(id)]);
+const keysOf = (message: NewMessage): string[] =>
+  message.deduplicationId === undefined ? [] : [...idsOf(message).map(KEYS.id), noteKey(message.deduplicationId)];
 
 function batchOf(batch: readonly NewMessage[], positionMax: number, { ignored, expiredIds }: Found): IntakeBatch {
   assert(batch.length > 0 && batch.length <= ITEM_MESSAGES_MAX, 'a batch to fill exactly one item of the intake');

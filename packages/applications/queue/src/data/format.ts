@@ -136,6 +136,8 @@ export interface Entry {
   readonly tellLog?: Uint8Array;
   /** The deduplication id that a cancellation frees. It is absent in a topic, and for the id of a step. */
   readonly deduplicationId?: string;
+  /** The id that then takes its place. */
+  readonly callId?: string;
   readonly isCancelled?: true;
 }
 

@@ -17,7 +17,7 @@ export interface MessageOptions {
   readonly priority?: number;
   /**
    * Makes the call safe to repeat. Within the `deduplicationWindow`, a second message with this id is not stored, even
-   * if the first has been completed or cancelled. At most 4,096 characters. Another payload or ordering key is rejected with
+   * if the first has been completed. In a queue, `cancel` and `purge` free the id. At most 4,096 characters. Another payload or ordering key is rejected with
    * TROUPE_QUEUE_ID_CONFLICT. Payloads are compared by their encoding, so the order of an object's properties matters.
    */
   readonly deduplicationId?: string;
@@ -39,6 +39,8 @@ export interface NewMessage {
   readonly digest: string | undefined;
   /** The workflow step whose `uniqueKey` is in the deduplication id. The window does not apply to its repeats. */
   readonly step?: StepId;
+  /** Names a call that Troupe itself may repeat. It replaces the deduplication id when a cancellation frees that. */
+  readonly callId?: string;
   /** The earlier message with the deduplication id, if the producer has found its window ended and acknowledged this one. */
   readonly expiredId?: number | undefined;
   /** Whether a staged message has a note, from which other producers may learn the id that the database gives it. */
@@ -48,6 +50,13 @@ export interface NewMessage {
   /** The subscriptions in the publisher's definition of a topic. They are the same for all messages of a batch. */
   readonly lanes: readonly string[] | undefined;
 }
+
+/** The key of a `callId` in the options of `enqueue`. */
+export const CALL_ID: unique symbol = Symbol('callId');
+
+/** Returns the ids under which an earlier message may be remembered, with the decisive one first. */
+export const idsOf = ({ callId, deduplicationId }: NewMessage): string[] =>
+  [...new Set([callId, deduplicationId])].filter((id) => id !== undefined);
 
 /** The result of `enqueue` and `publish`. */
 export interface Enqueued {

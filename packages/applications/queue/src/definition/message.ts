@@ -6,12 +6,12 @@ import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { BareKernel } from '@troupe/actors/host';
 import type { EntityContext } from '@troupe/entity';
 import { encodeValue, kernelOf, tellReliably } from '@troupe/entity/extension';
-import { stepNamedBy } from '@troupe/entity/internal';
+import { hasCallersKey, stepNamedBy } from '@troupe/entity/internal';
 import { isTroupeError } from '@troupe/protocol';
 import { createError, mustBeInteger } from '@troupe/service-kit';
 import { isCompensationKey } from '@troupe/service-kit/internal';
 import { PRIORITY_MAX } from '../data/format.ts';
-import type { MessageOptions, NewMessage } from '../data/new-message.ts';
+import { CALL_ID, type MessageOptions, type NewMessage } from '../data/new-message.ts';
 import { checkedDelay, DURATION_MAX } from '../durations.ts';
 import { queueError } from '../errors.ts';
 import type { DurableTopic, QueueDefinition } from './definitions.ts';
@@ -28,7 +28,7 @@ export function newMessage(
   kind: 'queue' | 'topic',
   target: QueueDefinition<unknown> | DurableTopic<unknown>,
   value: unknown,
-  options: MessageOptions & { readonly signal?: AbortSignal | undefined },
+  options: MessageOptions & { readonly signal?: AbortSignal | undefined; readonly [CALL_ID]?: string | undefined },
 ): NewMessage {
   const { orderingKey: key, priority = 0 } = options;
   if (target?.kind !== kind)
@@ -57,8 +57,10 @@ export function newMessage(
     digest: digest?.slice(0, 22),
     lanes,
   };
-  const step = options.deduplicationId && stepNamedBy(options.deduplicationId, options.signal);
-  return step ? { ...message, step } : message;
+  if (options.deduplicationId === undefined) return message;
+  const step = stepNamedBy(options.deduplicationId, options.signal);
+  const callId = hasCallersKey(options.deduplicationId, options.signal) ? deduplicationId : storedId(options[CALL_ID]);
+  return step ? { ...message, step } : callId ? { ...message, callId } : message;
 }
 
 function timingOf(kernel: BareKernel, { delay, runAt }: MessageOptions): Pick<NewMessage, 'delay' | 'runAt'> {

@@ -46,12 +46,15 @@ export async function cancel(lane: Lane, { key, state, entry }: Found): Promise<
   await lane.finish(entry);
 }
 
-/** Forgets the deduplication id of a message, unless a later message has taken it. */
-async function freeId({ ctx: { items } }: Lane, { id, deduplicationId }: Entry): Promise<void> {
+/** Forgets the deduplication id of a message, unless a later message has taken it. A retry of its call stays a duplicate. */
+async function freeId({ ctx: { items } }: Lane, { id, deduplicationId, callId }: Entry): Promise<void> {
   if (deduplicationId === undefined) return;
   const known = await items.get<RememberedId>(KEYS.id(deduplicationId));
   if (known?.[0] !== id || known[3] !== undefined) return;
   for (const key of [KEYS.id(deduplicationId), KEYS.expiry(known[2], deduplicationId)]) items.delete(key);
+  if (callId === undefined) return;
+  items.put(KEYS.id(callId), known);
+  items.put(KEYS.expiry(known[2], callId), callId);
 }
 
 /** Deletes tombstones from the front, so that their space is freed without a consumer. Returns whether none is left there. */

@@ -221,7 +221,8 @@ export class Queues extends EntityServiceHandle {
 
   /**
    * Deletes a message. If its handler is running, its signal aborts within a third of the `lease`, and it is not retried.
-   * In a queue, its deduplication id becomes free, unless a step has enqueued it with its `uniqueKey`.
+   * In a queue, its deduplication id becomes free, unless that contains the `uniqueKey` of the step or the `uniqueId` of the
+   * job that has enqueued it.
    *
    * @returns the state that it had, or undefined if it was not stored. After `active`, its handler may still succeed.
    */

@@ -1,5 +1,6 @@
 import { optionInvalid } from '@troupe/actors';
 import type { MessageState, QueueDefinition, Queues } from '@troupe/queue';
+import { CALL_ID } from '@troupe/queue/internal';
 import type { Route } from '../contract.ts';
 import { type Admitted, callRoute, guardOf, type RouteInput, scopedId } from './route.ts';
 
@@ -22,8 +23,10 @@ export function queueRoutes(queues: Queues, queue: QueueDefinition<unknown>, aut
   const idOf = ({ user, key }: Admitted) => ({ deduplicationId: scopedId(user, key) });
   return {
     enqueue: (...input: unknown[]) =>
-      callRoute(guardOf(target, authorize, input), async (request, { timeout }) => {
-        await queues.enqueue(queue, request.payload, { ...idOf(request), timeout });
+      callRoute(guardOf(target, authorize, input), async (request, { timeout, requestId }) => {
+        // The client's retry of this call must not bring the message back after a cancellation.
+        const options = { ...idOf(request), timeout, [CALL_ID]: requestId };
+        await queues.enqueue(queue, request.payload, options);
       }),
     get: () =>
       callRoute(
