@@ -1,6 +1,6 @@
 /** A cancelled job gives up its deduplication id. */
 import * as fc from 'fast-check';
-import { defineQueue, type Enqueued } from 'troupe/queue';
+import { defineQueue, type Enqueued, MessageRejection } from 'troupe/queue';
 import { defineSaga, start, steps } from 'troupe/saga';
 import { expect, it } from 'vitest';
 import { briefIncident, HOUR, openApplication } from '../durable/rules/incidents.fixture.ts';
@@ -61,4 +61,17 @@ it.each(['job', 'saga'])('does not let the retry of a %s bring back the job that
   await kit.system.advance(2 * HOUR);
   expect(results.map(({ isDuplicate }) => isDuplicate)).toEqual([false, true]);
   expect(await queues.stats(Reminders)).toMatchObject({ depth: 0 });
+});
+
+it('runs the job that replaces a discarded dead letter', async () => {
+  await using kit = await openApplication({ queues: [Reminders] });
+  const [{ queues }, options] = [kit.app, { deduplicationId: 'ann' }];
+  let attempts = 0;
+  queues.consume(Reminders, () => ++attempts === 1 && Promise.reject(new MessageRejection('no address')));
+  const { id } = await queues.enqueue(Reminders, 'ann', options);
+  await kit.system.advance(100);
+  expect(await queues.discard(Reminders, id)).toBe(true);
+  await queues.enqueue(Reminders, 'ann', options);
+  await kit.system.advance(100);
+  expect(await queues.stats(Reminders)).toMatchObject({ completed: 1, dead: 0 });
 });

@@ -268,7 +268,7 @@ export class QueuePart implements Part {
     else run.expect(method, await queues[method](source, stored.id), isDead);
     if (method !== 'cancel' && !isDead) return;
     reference.cancel(message);
-    if (method === 'cancel') this.#freeId(message);
+    if (method !== 'requeue') this.#freeId(message);
     if (method !== 'requeue') run.expect('a deleted message', await queues.get(source, selector), undefined);
     else reference.add({ ...message, dueAt: 0, error: undefined }).isInOrder &&= message.priority === 0;
   }

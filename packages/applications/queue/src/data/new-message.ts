@@ -17,7 +17,7 @@ export interface MessageOptions {
   readonly priority?: number;
   /**
    * Makes the call safe to repeat. Within the `deduplicationWindow`, a second message with this id is not stored, even
-   * if the first has been completed. In a queue, `cancel` and `purge` free the id. At most 4,096 characters. Another payload or ordering key is rejected with
+   * if the first has been completed. In a queue, `cancel`, `discard` and `purge` free the id. At most 4,096 characters. Another payload or ordering key is rejected with
    * TROUPE_QUEUE_ID_CONFLICT. Payloads are compared by their encoding, so the order of an object's properties matters.
    */
   readonly deduplicationId?: string;

@@ -21,7 +21,7 @@ import { newestId, resolveAlias } from '../data/message-ids.ts';
 import type { NewMessage } from '../data/new-message.ts';
 import { withPayloads } from '../data/payloads.ts';
 import { unknownQueue } from '../errors.ts';
-import { cancel, type Purge, type PurgeProgress, purge, sweep } from '../lanes/cancellation.ts';
+import { cancel, freeId, type Purge, type PurgeProgress, purge, sweep } from '../lanes/cancellation.ts';
 import { type Exchange, exchange, extendLeases, type Join, join, nextDue, type Reply } from '../lanes/dispatch.ts';
 import { holdersOf, recoverFrom } from '../lanes/holders.ts';
 import { Lane, nameOfLane } from '../lanes/lane.ts';
@@ -178,9 +178,12 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
         const entries = page.map(([, entry]) => entry);
         return await withPayloads(entries, ctx);
       },
-      resolve: moving(async (state, { lane, id, isRequeued }: Resolution, ctx) =>
-        laneOf(state, lane, ctx).resolve(await resolveAlias(id, ctx), isRequeued),
-      ),
+      resolve: moving(async (state, { lane: name, id, isRequeued }: Resolution, ctx) => {
+        const [lane, own] = [laneOf(state, name, ctx), await resolveAlias(id, ctx)];
+        const discarded = isRequeued ? undefined : await ctx.items.get<Entry>(KEYS.dead(name, own));
+        if (discarded !== undefined) await freeId(lane, discarded);
+        return await lane.resolve(own, isRequeued);
+      }),
       messages: (state, { lane, states, cursor }: Listing, ctx) =>
         listWithPayloads(laneOf(state, lane, ctx), states, cursor, LIST_PAGE.value),
       lookUp: moving((state, lookup: Lookup, ctx) => lookUp(laneOf(state, lookup.lane, ctx), lookup)),

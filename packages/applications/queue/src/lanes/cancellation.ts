@@ -47,7 +47,7 @@ export async function cancel(lane: Lane, { key, state, entry }: Found): Promise<
 }
 
 /** Forgets the deduplication id of a message, unless a later message has taken it. A retry of its call stays a duplicate. */
-async function freeId({ ctx: { items } }: Lane, { id, deduplicationId, callId }: Entry): Promise<void> {
+export async function freeId({ ctx: { items } }: Lane, { id, deduplicationId, callId }: Entry): Promise<void> {
   if (deduplicationId === undefined) return;
   const known = await items.get<RememberedId>(KEYS.id(deduplicationId));
   if (known?.[0] !== id || known[3] !== undefined) return;
