@@ -44,11 +44,15 @@ const keys = deriveKeys({ nodes: [...'abcd'] }, 'test');
 let definitions = 0;
 
 /** @param engine such as `a machine on pbft` or `a table on causal` */
-export function mainOf(engine: string, program: Program): () => Promise<Application> {
+export function mainOf(
+  engine: string,
+  program: Program,
+  settings?: { replayLog: boolean },
+): () => Promise<Application> {
   const [kind, name] = engine.split(' on ') as [string, string];
   const meta = { url: `${import.meta.url}?${definitions++}` };
   const nodes = [...(name === 'pbft' ? 'abcd' : 'abc')];
-  const storage = { directory: '/data', create: true };
+  const storage = { directory: '/data', create: true, ...settings };
   const options = { nodes, storage, ...(name === 'pbft' && { keys, authentication: 'mac' }) };
   if (kind === 'a machine') {
     const [start, define] = MACHINES[name];

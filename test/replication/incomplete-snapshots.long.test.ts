@@ -62,7 +62,9 @@ it('runs a restore that was edited to add a field', async () => {
   expect(answer).toEqual([3 * INTERVAL, 0, 'eu']);
 });
 
-it.each(['raft', 'paxos'])('%s keeps its log for one more period if the state cannot be copied', async (protocol) => {
+const KEEPS_LOG = 'keeps its log, because its snapshot omits something that commands have changed.';
+
+it.each(['raft', 'paxos', 'pbft'])('%s keeps its log if the state cannot be copied', async (protocol) => {
   class Users {}
   const inClass = (state: object) => Object.assign(new Users(), state);
   const program: Program = {
@@ -70,21 +72,24 @@ it.each(['raft', 'paxos'])('%s keeps its log for one more period if the state ca
     create: () => inClass(users.create()),
     restore: (data) => inClass(users.restore?.(data)),
   };
-  const { answer, health } = await crash(`a machine on ${protocol}`, program, [0, INTERVAL - 2]);
-  expect(answer).toEqual([INTERVAL - 2, 1, null]);
-  expect(health).toContain('keeps its log, because its snapshot does not restore its state. state.banned');
+  const { answer, health } = await crash(`a machine on ${protocol}`, program, [0, 3 * INTERVAL]);
+  expect(answer).toEqual([3 * INTERVAL, 1, null]);
+  expect(health).toContain(`${KEEPS_LOG} state.banned`);
 });
 
-it.each(['raft', 'paxos', 'pbft'])('a large machine on %s keeps an omitted field', async (protocol) => {
-  const padding = 'x'.repeat(5 << 20);
-  const program: Program = {
-    ...users,
-    create: () => ({ ...users.create(), padding }),
-    restore: (data) => ({ ...users.restore?.(data), padding }),
-  };
-  const { answer, log } = await crash(`a machine on ${protocol}`, program, [0, INTERVAL + 2]);
-  expect(answer).toEqual([INTERVAL + 2, 1, null]);
-  expect(log).toContain('state.banned');
+describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 60_000 }, (protocol) => {
+  it.each([5, 17])('keeps an omitted field beside %i MiB', async (mebibytes) => {
+    const padding = 'x'.repeat(mebibytes << 20);
+    const program: Program = {
+      ...users,
+      create: () => ({ ...users.create(), padding }),
+      restore: (data) => ({ ...users.restore?.(data), padding }),
+    };
+    const writes = (mebibytes > 16 ? 2 : 1) * INTERVAL + 2;
+    const { answer, log } = await crash(`a machine on ${protocol}`, program, [0, writes]);
+    expect(answer).toEqual([writes, 1, null]);
+    expect(log).toContain('state.banned');
+  });
 });
 
 describe('a machine with private fields', () => {
@@ -120,16 +125,32 @@ describe('a machine with private fields', () => {
     ['raft', 0],
     ['raft', 2 * INTERVAL],
     ['paxos', 0],
+    ['pbft', 2 * INTERVAL],
   ])('on %s keeps its log and degrades health, if one is omitted after %i writes', async (protocol, before) => {
-    const { answer, health } = await crash(`a machine on ${protocol}`, omitting, [before, INTERVAL - 2]);
-    expect(answer).toEqual([before + INTERVAL - 2, 1, null]);
-    expect(health).toContain('keeps its log, because its snapshot does not restore its state. state.#banned');
+    const { answer, health } = await crash(`a machine on ${protocol}`, omitting, [before, 3 * INTERVAL]);
+    expect(answer).toEqual([before + 3 * INTERVAL, 1, null]);
+    expect(health).toContain(`${KEEPS_LOG} state.#banned`);
   });
 
-  it('on pbft logs an error if one is omitted', async () => {
-    const { log } = await crash('a machine on pbft', omitting, [0, INTERVAL]);
-    expect(log).toMatch(/state\.#banned.*cannot keep the data that its checkpoints omit/);
-  });
+  it.each(['raft', 'paxos', 'pbft'])(
+    'on %s keeps the field through a clean stop and a correction',
+    async (protocol) => {
+      const engine = `a machine on ${protocol}`;
+      await simulateProcesses({ processes: { host: mainOf(engine, omitting) } }, async (world) => {
+        await world.whenUp('host');
+        await world.call('host', async ({ write }) => {
+          for (const amount of [BANNED, ...Array(2 * INTERVAL).fill(1)]) await write(amount);
+        });
+        await world.stop('host');
+        await world.upgrade('host', mainOf(engine, complete, { replayLog: true }));
+        await world.call('host', async ({ write, read, system }) => {
+          for (let left = 2 * INTERVAL; left > 0; left--) await write(1);
+          expect(await read(0)).toEqual([4 * INTERVAL, 1, null]);
+          expect(await system.health()).toMatchObject({ isHealthy: true });
+        });
+      });
+    },
+  );
 
   it.each(['raft', 'pbft'])('on %s reports nothing for a complete snapshot', async (protocol) => {
     const { answer, log } = await crash(`a machine on ${protocol}`, complete, [0, 3 * INTERVAL]);
@@ -137,18 +158,31 @@ describe('a machine with private fields', () => {
     expect(log).not.toContain('does not restore');
   });
 
-  it.each(['raft', 'pbft'])(
-    'on %s keeps serving, and ends healthy, if reads fill a private cache',
-    async (protocol) => {
-      const main = mainOf(`a machine on ${protocol}`, { ...complete, query: (state) => state.label() });
-      await simulateProcesses({ processes: { host: main } }, async (world) => {
-        await world.whenUp('host');
-        await world.call('host', async ({ write, read, system }) => {
+  it.each(['raft', 'paxos', 'pbft'])('on %s stays healthy if only reads fill a private cache', async (protocol) => {
+    const main = mainOf(`a machine on ${protocol}`, { ...complete, query: (state) => state.label() && 0 });
+    await simulateProcesses({ processes: { host: main } }, async (world) => {
+      await world.whenUp('host');
+      await world.call('host', async ({ write, read, system }) => {
+        for (let left = 4 * INTERVAL; left > 0; left--) {
           await read(0);
-          for (let left = 4 * INTERVAL; left > 0; left--) await write(1);
+          await write(1);
           expect(await system.health()).toMatchObject({ isHealthy: true });
-        });
+        }
       });
-    },
-  );
+    });
+  });
+
+  it.each(['raft', 'pbft'])('on %s finds an omitted field behind such a cache', async (protocol) => {
+    const program: Program = { ...omitting, query: (state) => state.label() && state.banned.size };
+    await simulateProcesses({ processes: { host: mainOf(`a machine on ${protocol}`, program) } }, async (world) => {
+      await world.whenUp('host');
+      await world.call('host', async ({ write, read }) => {
+        await read(0);
+        for (const amount of [...Array(INTERVAL).fill(1), BANNED, ...Array(3 * INTERVAL).fill(1)]) await write(amount);
+      });
+      world.kill('host');
+      await world.upgrade('host', mainOf(`a machine on ${protocol}`, program));
+      expect(await world.call('host', ({ read }) => read(0))).toBe(1);
+    });
+  });
 });

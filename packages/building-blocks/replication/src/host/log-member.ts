@@ -4,21 +4,27 @@ import type { Context } from '@troupe/actors';
 import type { Companion } from '@troupe/actors/internal';
 import { clientHost, type StoreLocation } from '@troupe/service-kit';
 import { type OpenStore, storeAt } from '@troupe/service-kit/internal';
-import type { CommittedCommand, MachineCommand, MachineResult, RunningMachine } from '@troupe/state-machine';
+import type {
+  CommittedCommand,
+  MachineCommand,
+  MachineResult,
+  RunningMachine,
+  SessionOptions,
+} from '@troupe/state-machine';
 import { hooksOf, isPaged, runsUserCode, versionsOf } from '@troupe/state-machine/internal';
 import { hasTrailer, isBlock } from '../block.ts';
 import { type AnyMachine, askCheck, type CheckRequest } from '../checks/check-messages.ts';
 import { EarlySnapshots } from '../checks/early-snapshots.ts';
 import type { Work } from '../checks/fallback.ts';
-import { snapshotsOf } from '../checks/log-replay.ts';
+import { type StoredLog, snapshotsOf } from '../checks/log-replay.ts';
 import { MemberDigests } from '../checks/member-digests.ts';
 import { memoryOf } from '../checks/member-memory.ts';
 import { releaseMarker } from '../checks/release-mark.ts';
 import { type StateHash, stateHashOf } from '../checks/state-hasher.ts';
-import { PostponedSnapshot } from '../checks/state-samples.ts';
-import { PeriodicCheck } from '../checks/whole-state.ts';
+import type { PeriodicCheck } from '../checks/whole-state.ts';
 import type { ProgramCode } from '../edits/program-code.ts';
 import { type MemberState, memberMachine } from '../member-machine.ts';
+import { checkSnapshots } from './log-snapshots.ts';
 import { type Engine, MachineHost } from './machine-host.ts';
 
 type State = MemberState<unknown, unknown>;
@@ -29,8 +35,6 @@ interface Start {
   readonly peersKey?: string;
 }
 
-const ALWAYS_CHECKED_BYTES = 1 << 20;
-
 /** The reply of Raft or Paxos to 'take-snapshot'. */
 interface SnapshotReply {
   readonly lastIncludedIndex?: number;
@@ -40,11 +44,13 @@ interface SnapshotReply {
 /** @internal What differs between Raft and Paxos. */
 export interface LogEngine<Options, Core> {
   readonly protocol: string;
+  readonly sessions: Partial<SessionOptions>;
   locationIn(options: Options): StoreLocation | null;
   /** Returns the core's last applied position, and the last one that it can replay. */
   progressOf(core: Core): readonly [applied: number, last: number];
   /** Returns the last position in its log. */
   lastIn(core: Core): number;
+  logIn(core: Core): StoredLog;
   votersIn(core: Core): readonly string[];
   isWitness?(core: Core): boolean;
 }
@@ -53,7 +59,7 @@ export interface LogEngine<Options, Core> {
 export function logChecks<Options, Core>(
   machine: AnyMachine,
   code: ProgramCode,
-  { protocol, locationIn, progressOf, lastIn, votersIn, isWitness }: LogEngine<Options, Core>,
+  { protocol, sessions, locationIn, progressOf, lastIn, logIn, votersIn, isWitness }: LogEngine<Options, Core>,
 ): (ctx: Context, start: Start, running: RunningMachine, core?: unknown) => Companion {
   return (ctx, start, running, core) => {
     const { self, nodes } = start.options;
@@ -71,6 +77,8 @@ export function logChecks<Options, Core>(
       code,
       peers: { name, self, isClustered: start.peersKey !== undefined, voters: () => votersIn(core as never) },
       lastAtStart: lastIn(core as never),
+      sessions,
+      log: () => logIn(core as never),
     });
     const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
     const digests = new MemberDigests({ host: clientHost(ctx), name, self, rank, machine, store, state, member });
@@ -129,18 +137,24 @@ async function replaceLog(ctx: Context, slot: number): Promise<boolean> {
   return (await ask(ctx, { kind: 'drop-retained' })) !== undefined;
 }
 
+interface CoreView extends Pick<Engine<State>, 'hasReplayed' | 'isWitness' | 'code' | 'peers' | 'lastAtStart'> {
+  readonly sessions: Partial<SessionOptions>;
+  log(): StoredLog;
+}
+
 /** Returns the host, and the function that connects it to a restored state. */
 function hostOf(
   ctx: Context,
   machine: AnyMachine,
   running: RunningMachine,
   store: OpenStore | undefined,
-  core: Pick<Engine<State>, 'hasReplayed' | 'isWitness' | 'code' | 'peers' | 'lastAtStart'>,
+  { sessions, log, ...core }: CoreView,
 ): readonly [MachineHost<State>, attach: () => void] {
   const current = () => running.state?.() as State;
   const snapshots = snapshotsOf(memberMachine(machine, {}) as never, machine);
   /** The snapshot of the restore check. A stop saves those bytes, instead of serializing the state again. */
   let checked: { readonly index: number; readonly data: Uint8Array } | undefined;
+  let periodic: PeriodicCheck | undefined;
   function* hash(): Work<StateHash | undefined> {
     // A restore replaces the state some turns before it ends.
     return current().hasher === member.hasher ? yield* stateHashOf(machine, current().inner.inner) : undefined;
@@ -163,6 +177,8 @@ function hostOf(
       ...snapshots,
       current,
       *snapshot(state) {
+        // A stop then saves nothing, so that no edit can make the next start prefer this snapshot to the log.
+        periodic?.mustBeStorable(state.inner.inner);
         const { index } = state;
         const data = yield* snapshots.snapshot(state);
         if (state === current()) checked = { index, data };
@@ -181,19 +197,8 @@ function hostOf(
   attach();
   running.scans = scans;
   if (hasher === undefined) return [member, attach];
-  const periodic = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
-  function* addWholeState(): Work<void> {
-    if (member.replay?.isUnproven) throw new PostponedSnapshot('keeps its log until its replay has been checked');
-    current().whole = yield* scans.run(periodic.wholeStateFor(current().inner.inner));
-  }
-  running.beforeSnapshot = () => {
-    if (member.replay?.isUnproven) return addWholeState();
-    // A stop has its own check, which skips a large state.
-    if (member.isStopping && !periodic.isIncomplete && !current().wasWhole) return undefined;
-    if (!periodic.isDue(current().inner.inner)) return undefined;
-    checked = undefined;
-    return addWholeState();
-  };
+  const onCheck = (): void => void (checked = undefined);
+  periodic = checkSnapshots(ctx, { machine, sessions, running, host: member, log, onCheck });
   running.onIndexApplied = () => {
     checked = undefined;
     const { resultHash = 0, index, hasRun } = current();
