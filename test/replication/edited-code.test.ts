@@ -2,7 +2,7 @@
 import { deriveKeys } from '@troupe/pbft/internal';
 import { createSystem } from 'troupe';
 import { durableCausal } from 'troupe/broadcast';
-import { defineReplicated, replicated } from 'troupe/compose';
+import { defineProtocol, defineReplicated, protocol, replicated } from 'troupe/compose';
 import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
 import { healthOf, mainOf, simulate, startError, use, type World } from '../services/fixtures/simulated.ts';
@@ -134,5 +134,94 @@ it('rejects a PBFT party whose code differs from that of the running parties', a
     expect(await world.call('c', ({ code }) => code)).toBe('TROUPE_GROUP_MISMATCH');
     await world.upgrade('c', old);
     expect(await world.call('c', (handle) => handle.propose(100))).toBe(200);
+  });
+});
+
+const bankTable = (fee: number, broadcast?: Any) =>
+  replicated(
+    {
+      init: () => ({ total: 0 }),
+      on: { deposit: (state, cents: number) => (state.total += cents - fee) },
+      reads: { total: ({ total }) => total },
+    },
+    broadcast,
+  );
+
+it('lets a member catch up after an edit, although a witness has crashed since', async () => {
+  const main = (fee: number) =>
+    mainOf(defineReplicated(metaOf('Bank', { on: { deposit: `fee ${fee}` } }), 'Bank', bankTable(fee), 'raft') as Any, {
+      processes: [...'abc'],
+    });
+  const edited = main(10);
+  await simulate([...'abcw'], main(0), async (world) => {
+    await allUp(world);
+    await use(world, 'w', (bank) => bank.join('w', { as: 'witness' }));
+    await use(world, 'a', ({ ask }) => ask.deposit(100));
+    await world.sleep(500);
+    await Promise.all([...'abcw'].map(world.stop));
+    await Promise.all([...'abw'].map((name) => world.upgrade(name, edited)));
+    await use(world, 'a', ({ ask }) => ask.deposit(100));
+    await world.sleep(500);
+    world.kill('w');
+    await world.upgrade('w', edited);
+    await world.sleep(2_000);
+    await world.upgrade('c', edited);
+    await world.sleep(5_000);
+    expect(await healthOf(world, 'c')).toMatchObject({ isHealthy: true });
+  });
+});
+
+it('works with a slow peer that reports no code, as the previous release does', async () => {
+  const main = (sources: object) =>
+    mainOf(defineReplicated(metaOf('Bank', sources), 'Bank', bankTable(0, durableCausal()), 'broadcast') as Any, {
+      processes: [...'ab'],
+    });
+  await simulate([...'ab'], main({}), async (world) => {
+    await allUp(world);
+    await world.stop('b');
+    world.broker.slow('a', 1_200);
+    await world.upgrade('b', main({ on: { deposit: 'no fee' } }));
+    await world.whenUp('b');
+    await world.sleep(20_000);
+    await use(world, 'a', ({ ask }) => ask.deposit(100, { member: 'a' }));
+    await world.sleep(10_000);
+    expect(await use(world, 'b', ({ ask }) => ask.total(undefined, { member: 'b' }))).toBe(100);
+  });
+});
+
+it('delivers the first messages of a hand-written part beside a table', async () => {
+  const greeter = {
+    name: 'greeter',
+    init: ({ self, nodes }: Any) => ({ others: nodes.filter((id: string) => id !== self), greetings: 0 }),
+    step(state: Any, event: Any, out: Any) {
+      if (event.kind === 'request' && event.request === 'greet') for (const id of state.others) out.send(id, 'hello');
+      if (event.kind === 'message') state.greetings++;
+      if (event.kind === 'request') out.reply(event.id, state.greetings);
+    },
+  };
+  const core = (protocol as Any)({
+    init: () => ({}),
+    uses: { bank: bankTable(0), greeter },
+    on: {
+      *call({ greeter: part }: Any, request: string): Any {
+        return yield* part.request(request);
+      },
+    },
+  });
+  const Shop = defineProtocol(metaOf('Shop', { uses: { bank: { on: { deposit: 'no fee' } } } }), 'Shop', core);
+  await simulate([...'ab'], mainOf(Shop as Any, { processes: [...'ab'] }), async (world) => {
+    const call = (member: string, request: string) => use(world, member, ({ ask }) => ask.call(request, { member }));
+    await allUp(world);
+    await world.stop('b');
+    world.broker.slow('a', 100);
+    await world.restart('b');
+    await world.whenUp('b');
+    for (let n = 0; n < 40; n++) {
+      await call('b', 'greet');
+      await call('a', 'greet');
+      await world.sleep(20);
+    }
+    await world.sleep(3_000);
+    expect([await call('a', 'count'), await call('b', 'count')]).toEqual([40, 40]);
   });
 });

@@ -9,6 +9,7 @@ import {
   type Event,
   type KeyedName,
   type Name,
+  type NodeId,
   PartPort,
   type RequestId,
 } from '@troupe/protocol';
@@ -87,7 +88,9 @@ export function deferPartRequest(step: Step, name: string, id: number | null, re
 
 /** Passes an event to the part that it names. Returns false if it is for the member itself. */
 export function routeToPart(step: Step, event: Event<AnyShape>): boolean {
-  if (event.kind === 'message' && event.message?.kind === 'part')
+  if (event.kind === 'message' && isExcluded(step, event.from, event.message))
+    step.out.ignore('a message from a member that may have other code');
+  else if (event.kind === 'message' && event.message?.kind === 'part')
     stepPart(step, event.message.part, { ...event, message: event.message.message });
   else if (event.kind === 'timeout' && isOfPart(event.timer))
     stepPart(step, event.timer.key, { ...event, timer: event.timer.name });
@@ -101,6 +104,13 @@ export function routeToPart(step: Step, event: Event<AnyShape>): boolean {
   return true;
 }
 
+/** A member's own handlers would run the calls of its peers on an edited table. */
+function isExcluded({ program, state }: Step, peer: NodeId, message: AnyShape['Message']): boolean {
+  const gate = program.gates.get(state);
+  if (gate === undefined || peer === state.self) return false;
+  return message?.kind === 'part' ? gate.excludes(message.part, peer) : gate.isWaiting();
+}
+
 const isOfPart = (name: Name): name is KeyedName => typeof name === 'object';
 
 class NamedPort extends PartPort {
@@ -111,6 +121,11 @@ class NamedPort extends PartPort {
     super(part);
     this.step = step;
     this.name = name;
+  }
+
+  override send(to: NodeId, message: unknown, after?: Name): void {
+    const { program, state } = this.step;
+    if (to === state.self || !program.gates.get(state)?.excludes(this.name, to)) super.send(to, message, after);
   }
 
   override reply(id: RequestId | null, reply: HandlerReply): void {

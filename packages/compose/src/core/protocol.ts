@@ -152,7 +152,7 @@ export function protocol<
   const handlers: Record<string, unknown> = { ...reads, ...writes, ...volatileWrites };
   const declared = [...Object.keys(handlers), ...Object.keys(parts)];
   for (const name of Object.keys(upon ?? {})) if (!declared.includes(name)) handlers[name] = noResult;
-  const [hosts, stopping] = [new WeakMap(), new WeakSet()];
+  const [hosts, gates, stopping] = [new WeakMap(), new WeakMap(), new WeakSet()];
   const generators = { upon, start, on, timers };
   const { indicates } = definition;
   const program = {
@@ -165,6 +165,7 @@ export function protocol<
     ...generators,
     indicates,
     hosts,
+    gates,
     stopping,
   } as unknown as Program;
   checkReactions(program);

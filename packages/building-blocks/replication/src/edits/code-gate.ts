@@ -29,11 +29,29 @@ export interface Peers {
   readonly self: string;
   /** Whether other processes run members. */
   readonly isClustered: boolean;
+  /** The code of the thread that has spawned the member, by the path of each table. */
+  readonly starterCode: Readonly<Record<string, Code>> | undefined;
   /** The members that form quorums. */
   voters(): readonly string[];
   /** How many members may lie. */
   faults?(): number;
 }
+
+/** @internal Returns what a member's argument tells about its group. */
+export const peersIn = (
+  protocol: string,
+  start: {
+    readonly group: string;
+    readonly options: { readonly self: string };
+    readonly peersKey?: string;
+    readonly starterCode?: Peers['starterCode'];
+  },
+): Omit<Peers, 'voters'> => ({
+  name: { protocol, group: start.group },
+  self: start.options.self,
+  isClustered: start.peersKey !== undefined,
+  starterCode: start.starterCode,
+});
 
 interface Setup {
   readonly peers: Peers;
@@ -57,7 +75,8 @@ interface Stored {
 
 const FORMAT = 1;
 const NO_CODE: CodeClaim = { running: null, latest: 1 };
-const ASK = { timeout: 1_000 } as const;
+/** A round waits for a peer only briefly, but a later reply still counts. @units milliseconds */
+const TIMEOUT = { round: 1_000, reply: 30_000 } as const;
 /** The pause between two rounds of requests doubles. @units milliseconds */
 const PAUSE = { min: 5, max: 1_000 } as const;
 /** A member reports nothing and keeps running for this long, so that `start` can reject first. @units milliseconds */
@@ -98,7 +117,9 @@ export class CodeGate {
     this.#stored = stored?.format === FORMAT ? stored : undefined;
     this.#isEdited = editedKeys(code.all, this.#stored?.code).length > 0;
     // A thread that restarts loads the program's files again, and they may have changed since the other threads did.
-    const mayDiffer = peers.isClustered || (findsLocalPeers && this.#isEdited && isRevived(ctx, false));
+    const differsFromStarter = editedKeys(code.all, peers.starterCode?.[path.join('/')]).length > 0;
+    const mayDiffer =
+      peers.isClustered || differsFromStarter || (findsLocalPeers && this.#isEdited && isRevived(ctx, false));
     if (!mayDiffer || (this.#stored !== undefined && !this.#isEdited)) this.#accept();
     if (!mayDiffer && !hasOldLog) return;
     this.excludes = (peer) => {
@@ -147,9 +168,10 @@ export class CodeGate {
     return generations.sort((a, b) => b - a)[this.#setup.peers.faults?.() ?? 0] ?? 0;
   }
 
-  #accept(): void {
+  /** @param isConfirmed whether a majority has this code, which only then outranks the member's previous code */
+  #accept(isConfirmed = true): void {
     const { code, store } = this.#setup;
-    const own = (this.#stored?.generation ?? 0) + Number(this.#isEdited);
+    const own = isConfirmed ? (this.#stored?.generation ?? 0) + Number(this.#isEdited) : 0;
     this.generation = Math.max(1, own, this.#generationIn(this.#equal));
     const stored: Stored = { format: FORMAT, code: code.all, generation: this.generation };
     try {
@@ -176,22 +198,27 @@ export class CodeGate {
     const found = await findMembers<CheckedMember>(this.#host, peers.name);
     found.delete(peers.self as never);
     for (const peer of this.#differing.keys()) if (!found.has(peer as never)) this.#differing.delete(peer);
+    const unanswered = new Set(found.keys());
     const asks = Array.from(found, async ([peer, ref]) => {
       if (this.#equal.has(peer) && this.generation > 0) return;
       const reply = await this.#ask(ref, [peers.self, claim()]);
       // A member that lacks this part answers with its status, and so does release 0.8 for any part.
       const hasNoCode = path.length > 0 && reply !== undefined;
       const report = isReport(reply) ? reply : hasNoCode ? NO_CODE : undefined;
-      if (report === undefined) this.#differing.delete(peer);
-      else if (!this.#isStopped) this.#note(peer, report);
+      if (report === undefined || this.#isStopped) return;
+      unanswered.delete(peer);
+      this.#note(peer, report);
     });
-    await Promise.all(asks);
+    const timeout = Promise.withResolvers<void>();
+    const cancel = this.#host.after(TIMEOUT.round, timeout.resolve);
+    await Promise.race([Promise.all(asks), timeout.promise]).finally(cancel);
+    for (const peer of unanswered) this.#differing.delete(peer);
     if (!this.#isStopped) await this.#decide();
   }
 
   #ask(member: CheckedMember, from?: VersionRequest['from']): Promise<VersionReport | undefined> {
     const request = { kind: 'version', from, part: this.#setup.path.join('/') } as const;
-    return askCheck<VersionReport, VersionRequest>(this.#host, member, request, ASK);
+    return askCheck<VersionReport, VersionRequest>(this.#host, member, request, { timeout: TIMEOUT.reply });
   }
 
   async #decide(): Promise<void> {
@@ -199,9 +226,10 @@ export class CodeGate {
     const isOutranked = this.#generationIn(this.#differing) > this.generation;
     const voters = peers.voters();
     const agreeing = voters.filter((id) => id === peers.self || this.#equal.has(id));
-    // A member that joins knows no voters yet.
-    const hasMajority = voters.length === 0 || 2 * agreeing.length > voters.length;
-    if (this.generation === 0 && hasMajority && !isOutranked) this.#accept();
+    const hasMajority = 2 * agreeing.length > voters.length;
+    // A member that joins knows no voters yet, so it follows a peer that the group has accepted.
+    const mayFollow = voters.length === 0 && this.#generationIn(this.#equal) > 0;
+    if (this.generation === 0 && (hasMajority || mayFollow) && !isOutranked) this.#accept(hasMajority);
     if (this.#host.now() < this.#startedAt + GRACE) return;
     const [rival] = [...this.#differing].sort(([, a], [, b]) => (b.generation ?? 0) - (a.generation ?? 0));
     if (rival !== undefined && isOutranked) {

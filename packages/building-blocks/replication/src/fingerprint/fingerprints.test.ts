@@ -276,6 +276,30 @@ describe('fingerprints', () => {
     expect([next.at(['previous', ...DEPOSIT]), load({ 'bank.js': compiled }).at(DEPOSIT)]).toEqual([first, first]);
   });
 
+  const V1 = table('{ deposit: () => 1 }');
+  it.each([
+    [
+      'a copy with an assigned handler',
+      'const on = { deposit: () => 1 };',
+      table('on'),
+      'const next = { ...on }; next.deposit = () => 2;',
+      table('next', 'previous: v1'),
+    ],
+    ['a condition', '', V1, '', `process.env.NEXT ? ${table('{ deposit: () => 2 }', 'previous: v1')} : v1`],
+    [
+      'a factory',
+      `const make = (fee, previous) => ${table('{ deposit: () => fee }', '...(previous && { previous })')};`,
+      'make(1)',
+      '',
+      'make(2, v1)',
+    ],
+  ])('stay when %s adds a version', (_name, shared, old, added, next) => {
+    const before = `${shared} const v1 = ${old};`;
+    const first = load(define('v1', before)).at(DEPOSIT);
+    expect(first).not.toBe(0);
+    expect(load(define(next, before + added)).at(['previous', ...DEPOSIT])).toBe(first);
+  });
+
   it('keep their value until the number of the algorithm changes', () => {
     const all = Object.values(PROGRAMS).map(([source, path = DEPOSIT]) => build(source, 1, 1).at(path));
     expect(all.reduce((sum, each) => sum + each)).toMatchInlineSnapshot(`91932923336092`);

@@ -93,7 +93,7 @@ class Definition {
 
   #hash(...paths: Path[]): number {
     const found = paths.flatMap((path) =>
-      this.#cores.flatMap((core) => this.#program.resolver.find(core, path).pieces),
+      this.#cores.flatMap((core) => this.#program.resolver.find(core, path, 'version').pieces),
     );
     const pieces = found.filter((piece) => !this.#isBuiltIn(piece));
     if (pieces.length === 0 || pieces.some(({ text }) => text === UNKNOWN_ARGUMENT)) return 0;

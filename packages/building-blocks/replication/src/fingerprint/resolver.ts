@@ -38,6 +38,8 @@ export interface Found {
   readonly keys: Set<string>;
 }
 
+type Purpose = 'assignment' | 'version';
+
 /** What a search needs to know about the whole program. */
 export interface Surroundings {
   /** Returns undefined for an installed package. */
@@ -73,8 +75,9 @@ export class Resolver {
     this.program = program;
   }
 
-  find({ node, frame }: Expression, path: Path = []): Found {
-    const search = new Search(this);
+  /** @param purpose `assignment` follows only the objects that get the last property, and `version` those that have `previous` */
+  find({ node, frame }: Expression, path: Path = [], purpose?: Purpose): Found {
+    const search = new Search(this, purpose);
     search.select(node, frame, path);
     return search;
   }
@@ -125,12 +128,14 @@ class Search implements Found {
   readonly variables: (readonly [Binding, Path])[] = [];
   readonly keys = new Set<string>();
   readonly #resolver: Resolver;
+  readonly #purpose: Purpose | undefined;
   readonly #seen = new Map<Frame | undefined, Map<Binding, Set<string>>>();
   /** The variables that are being followed, with the length of the path at each. */
   readonly #active = new Map<Binding, number>();
 
-  constructor(resolver: Resolver) {
+  constructor(resolver: Resolver, purpose: Purpose | undefined) {
     this.#resolver = resolver;
+    this.#purpose = purpose;
   }
 
   select(expression: Syntax, frame: Frame | undefined, properties: Path): void {
@@ -150,13 +155,21 @@ class Search implements Found {
     const narrows = path.length > 0 && !(`${path[0]}` in Object.prototype);
     if (narrows && type === 'ObjectExpression') return this.#property(node, frame, path);
     if (narrows && type === 'CallExpression' && this.#call(node, frame, path)) return;
-    if (narrows && type === 'ConditionalExpression') {
-      this.pieces.push({ node: node.test, frame, path: [] });
-      this.select(node.consequent, frame, path);
-      this.pieces.push({ text: 'else', path: [] });
-      return this.select(node.alternate, frame, path);
-    }
+    if (narrows && type === 'ConditionalExpression')
+      return this.#branch(node.test, node.consequent, node.alternate, frame, path);
+    if (narrows && node.operator === '&&') return this.#branch(node.left, node.right, undefined, frame, path);
     this.pieces.push({ node, frame, path });
+  }
+
+  #branch(test: Syntax, consequent: Syntax, alternate: Syntax | undefined, frame: Frame | undefined, path: Path): void {
+    const { pieces } = this;
+    const begin = pieces.push({ node: test, frame, path: [] });
+    this.select(consequent, frame, path);
+    const middle = pieces.push({ text: 'else', path: [] });
+    if (alternate !== undefined) this.select(alternate, frame, path);
+    // A running program that has a previous version has taken the only branch that gives one.
+    if (this.#purpose !== 'version' || path[0] !== 'previous') return;
+    if (middle === begin + 1 || middle === pieces.length) for (const at of [middle, begin]) pieces.splice(at - 1, 1);
   }
 
   #follow(binding: Binding, inner: Frame | undefined, wanted: Path): void {
@@ -223,6 +236,8 @@ class Search implements Found {
     const [first, ...rest] = path;
     for (const property of object.properties.toReversed()) {
       const { name, value, argument, kind } = property;
+      // An assignment to a copy leaves the original unchanged.
+      if (argument && rest.length === 0 && this.#purpose === 'assignment') continue;
       if (argument || name === '__proto__') this.select(argument ?? value, frame, path);
       else if (name === undefined) this.pieces.push({ node: property, frame, path });
       else if (first === ANY_KEY) this.keys.add(name);

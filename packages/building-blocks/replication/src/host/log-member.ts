@@ -22,6 +22,7 @@ import { memoryOf } from '../checks/member-memory.ts';
 import { releaseMarker } from '../checks/release-mark.ts';
 import { type StateHash, stateHashOf } from '../checks/state-hasher.ts';
 import type { PeriodicCheck } from '../checks/whole-state.ts';
+import { peersIn } from '../edits/code-gate.ts';
 import type { ProgramCode } from '../edits/program-code.ts';
 import { type MemberState, memberMachine } from '../member-machine.ts';
 import { checkSnapshots } from './log-snapshots.ts';
@@ -75,7 +76,7 @@ export function logChecks<Options, Core>(
       },
       isWitness: () => isWitness?.(core as never) ?? false,
       code,
-      peers: { name, self, isClustered: start.peersKey !== undefined, voters: () => votersIn(core as never) },
+      peers: { ...peersIn(protocol, start), voters: () => votersIn(core as never) },
       lastAtStart: lastIn(core as never),
       sessions,
       log: () => logIn(core as never),

@@ -70,8 +70,11 @@ export class MachineHost<Whole = unknown> {
       findsLocalPeers = false,
     } = engine;
     const nameOf = (value: string): string => [value, ...path].join('/');
-    const oldUpTo = (): number =>
-      lastAtStart !== undefined && this.replay?.hasCrashed ? this.replay.history.oldUpTo : 0;
+    const oldUpTo = (): number => {
+      // A witness has no commands, so it never reaches the end of the old ones by running them.
+      if (engine.isWitness?.()) this.replay?.history.reach(Infinity);
+      return lastAtStart !== undefined && this.replay?.hasCrashed ? this.replay.history.oldUpTo : 0;
+    };
     const edits = () => (this.gate ? { code: code.all, generation: this.gate.generation, oldUpTo: oldUpTo() } : {});
     this.#engine = engine;
     this.scans = new ScanQueue(!engine.allowsOverlap);

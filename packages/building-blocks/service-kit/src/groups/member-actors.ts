@@ -29,6 +29,17 @@ export const RESTART_BACKOFF = { min: 1_000, max: 30_000, factor: 2, jitter: 0.2
 export const localKey = ({ protocol, group }: GroupName): string => `troupe/${protocol}/${group}`;
 export const clusterKey = ({ protocol, group }: GroupName): string => `troupe/cluster/${protocol}/${group}`;
 
+const starterCodes = new WeakMap<object, object>();
+
+/**
+ * @internal Gives the members of a definition the fingerprints of the thread that spawns them, as `starterCode` in their
+ * argument. Their own threads may load the program's files later, after an edit.
+ */
+export function setStarterCode<D extends object>(definition: D, code: object | undefined): D {
+  if (code !== undefined) starterCodes.set(definition, code);
+  return definition;
+}
+
 /**
  * Spawns one member of a group. With `isClustered`, other processes can reach it, and it finds its peers there.
  *
@@ -40,7 +51,8 @@ export async function spawnMember<S extends GroupShape>(
   given: CoreStart<S>,
   { protocol, node, isClustered }: { readonly protocol: string; readonly node: string; readonly isClustered: boolean },
 ): Promise<OwnedRef<CoreProtocol<S>>> {
-  const start: CoreStart<S> = { ...given, omitsStoredState: true };
+  const starterCode = starterCodes.get(definition);
+  const start: CoreStart<S> = { ...given, omitsStoredState: true, ...(starterCode && { starterCode }) };
   const { group, options } = start;
   const spawn = { node, name: memberName(group, options.self), backoff: RESTART_BACKOFF };
   if (!isClustered) return await host.spawn(definition, start, { ...spawn, offer: localKey({ protocol, group }) });
