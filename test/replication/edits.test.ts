@@ -80,7 +80,13 @@ const CELLS = ROWS.flatMap(
       Object.keys(STATES).flatMap((state) => edits.map((edit) => ({ scenario, engine, state, edit }))),
     ),
   // A table stores what the `encode` of a registered class returns, and cannot see whether that omits hidden data.
-).filter(({ engine, state }) => !ENGINES[engine].isTable || state !== 'incomplete WeakMap');
+)
+  .filter(({ engine, state }) => !ENGINES[engine].isTable || state !== 'incomplete WeakMap')
+  // Such a replica needs a checkpoint. The group takes none, because commands change a field that it would lose.
+  .filter(
+    ({ scenario, engine, state, edit }) =>
+      `${scenario}, ${engine}, ${state}, ${edit}` !== 'lagging member, pbft, private fields and a cache, changed apply',
+  );
 
 /** Orders the cells by a hash of their names, so that a sweep does not always skip the same edit or state. */
 const rank = (cell: object) =>

@@ -1,6 +1,7 @@
 /** The fingerprints of the code that runs a definition's commands, and what an error says about an edit of it. */
 import type { Versions } from '@troupe/state-machine/internal';
 import { type Fingerprint, type Fingerprints, isEdited } from '../fingerprint/fingerprints.ts';
+import { depthKey } from '../fingerprint/module-hashes.ts';
 
 /** @internal The known fingerprints of a program. A key is a version and a part, as in `1 apply`, `2 on.deposit` or `2 init`. */
 export type Code = Readonly<Record<string, Fingerprint>>;
@@ -30,11 +31,12 @@ export class ProgramCode {
 
   /** Returns the code of a machine or a table. @param base the path of a table that is a part of a protocol */
   static of<State>(fingerprints: Fingerprints, versions: Versions<State>, base: readonly string[] = []): ProgramCode {
+    const start = base.length > 0 ? base : [depthKey(versions.latest - versions.oldest)];
     const paths = [...versions.code.keys()].flatMap((version) => {
       const handlers = versions.handlersAt?.(version)?.on.map((name) => ['on', name]);
       const previous = Array<string>(versions.latest - version).fill('previous');
       const parts = [...(handlers === undefined ? [['apply']] : [['init'], ...handlers]), ['migrate']];
-      return parts.map((part) => [keyOf(version, ...part), [...base, ...previous, ...part]] as const);
+      return parts.map((part) => [keyOf(version, ...part), [...start, ...previous, ...part]] as const);
     });
     return new ProgramCode(fingerprints, paths);
   }

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import { type Fingerprints, fingerprintsOf, isEdited } from './fingerprints.ts';
+import { depthKey } from './module-hashes.ts';
 
 /** The first file defines `Bank`. A text that starts with `->` is a link. */
 type Files = Readonly<Record<string, string>>;
@@ -295,9 +296,17 @@ describe('fingerprints', () => {
     ],
   ])('stay when %s adds a version', (_name, shared, old, added, next) => {
     const before = `${shared} const v1 = ${old};`;
-    const first = load(define('v1', before)).at(DEPOSIT);
+    const first = load(define('v1', before)).at([depthKey(0), ...DEPOSIT]);
     expect(first).not.toBe(0);
-    expect(load(define(next, before + added)).at(['previous', ...DEPOSIT])).toBe(first);
+    expect(load(define(next, before + added)).at([depthKey(1), 'previous', ...DEPOSIT])).toBe(first);
+  });
+
+  it('are those of the versions that a flag has selected', () => {
+    const before = `const v1 = ${V1}, v2 = ${table('{ deposit: () => 2 }', 'previous: v1')}, v3 = ${table('{ deposit: () => 3 }', 'previous: v2')};`;
+    const [first, second, third] = ['v1', 'v2', 'v3'].map((name) => load(define(name, before)).at(DEPOSIT));
+    const flagged = load(define('process.env.C ? v3 : process.env.B ? v2 : v1', before));
+    const at = (depth: number, ...previous: string[]) => flagged.at([depthKey(depth), ...previous, ...DEPOSIT]);
+    expect([at(0), at(1, 'previous'), at(1), at(2, 'previous'), at(2)]).toEqual([first, first, second, second, third]);
   });
 
   it('keep their value until the number of the algorithm changes', () => {

@@ -14,7 +14,8 @@ export type Fingerprint = number;
 
 /**
  * @internal The fingerprints of one definition. A path starts at its third argument, as in `['on', 'deposit']`,
- * `['previous', 'init']`, `['migrate']` or `['uses', 'log', 'writes', 'append']`. A machine has `['apply']`.
+ * `['previous', 'init']`, `['migrate']` or `['uses', 'log', 'writes', 'append']`. A machine has `['apply']`. It may
+ * begin with a `depthKey`.
  */
 export interface Fingerprints {
   /** Returns the fingerprint that `sameAs` gives the code, or else its own. */

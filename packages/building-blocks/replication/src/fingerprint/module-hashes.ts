@@ -1,7 +1,7 @@
 /** Hashes the handlers of every replicated definition in a module. A bundle carries the result in place of the source. */
 import type { Path } from './bindings.ts';
 import { Program } from './program.ts';
-import { ANY_KEY, type Expression, type Piece, TROUPE_MODULE, UNKNOWN_ARGUMENT } from './resolver.ts';
+import { ANY_KEY, type Expression, type Piece, type Purpose, TROUPE_MODULE, UNKNOWN_ARGUMENT } from './resolver.ts';
 import { isOwnFile, readSource, textOf } from './source-files.ts';
 import { hashPieces } from './source-hash.ts';
 
@@ -19,6 +19,7 @@ const DEFINERS = ['defineRaft', 'definePaxos', 'definePbft', 'defineProtocol', '
 /** `create` and `restore` lead to the classes of the state. */
 const MACHINE = ['create', 'apply', 'restore'];
 const NESTING_MAX = 64;
+const DEPTH = 'depth ';
 const UNKNOWN: ModuleHashes = { hashes: 0, files: new Map() };
 
 /** A simulation loads a module again for each incarnation. */
@@ -49,24 +50,56 @@ function hashModule(path: string): ModuleHashes {
   const hashes = Object.fromEntries(
     Array.from(definitions, ([name, calls]) => {
       const cores = calls.map(({ node, frame }) => ({ node: node.arguments[2] ?? node, frame }));
-      return [name, new Definition(program, cores).core([])];
+      return [name, hashDefinition(program, cores)];
     }),
   );
   return { hashes, files: new Map(program.files.values().map((file) => [file.path, file.text])) };
 }
 
+/** A path may begin with this key, which tells how many previous versions the running program has. */
+export const depthKey = (depth: number): string => `${DEPTH}${depth}`;
+
+/** A condition may select the latest version, as a feature flag does. Each outcome then has hashes of its own. */
+function hashDefinition(program: Program, cores: readonly Expression[]): Hashes {
+  const general = new Definition(program, cores, undefined);
+  const hashes = general.core([]);
+  if (!general.hasChoice) return hashes;
+  const length = 1 + Math.max(...cores.map((core) => depthOf(program, core)));
+  const variants = Array.from({ length }, (_, depth) => [
+    depthKey(depth),
+    new Definition(program, cores, depth).core([]),
+  ]);
+  return { ...(hashes as object), ...Object.fromEntries(variants) };
+}
+
+/** Returns the most previous versions that the source gives a value. */
+function depthOf({ resolver }: Program, value: Expression | undefined): number {
+  const path: string[] = [];
+  while (value && path.length < NESTING_MAX && resolver.find(value, [...path, ANY_KEY]).keys.has('previous'))
+    path.push('previous');
+  return path.length;
+}
+
+const previousIn = (path: Path): number => path.filter((key) => key === 'previous').length;
+
 /** Returns 0 for code that is not in the source. */
 export function hashAt(hashes: Hashes | undefined, [key, ...rest]: Path): number {
   if (typeof hashes !== 'object') return hashes ?? 0;
+  if (key?.startsWith(DEPTH) && rest.length > 0) return hashAt(hashes[key] ?? hashes, rest);
   return key === undefined ? 0 : hashAt(hashes[Object.hasOwn(hashes, key) ? key : ANY_KEY], rest);
 }
 
 /** The third argument of a definition. If several calls may have defined it, they all count. */
 class Definition {
+  /** Whether the branches of a condition have different numbers of versions. */
+  hasChoice = false;
   readonly #program: Program;
   readonly #cores: readonly Expression[];
+  readonly #depth: number | undefined;
 
-  constructor(program: Program, cores: readonly Expression[]) {
+  /** @param depth the number of previous versions, if it is known */
+  constructor(program: Program, cores: readonly Expression[], depth: number | undefined) {
+    this.#depth = depth;
     this.#program = program;
     this.#cores = cores;
   }
@@ -93,13 +126,27 @@ class Definition {
 
   #hash(...paths: Path[]): number {
     const found = paths.flatMap((path) =>
-      this.#cores.flatMap((core) => this.#program.resolver.find(core, path, 'version').pieces),
+      this.#cores.flatMap((core) => this.#program.resolver.find(core, path, this.#purposeOf(path)).pieces),
     );
     const pieces = found.filter((piece) => !this.#isBuiltIn(piece));
     if (pieces.length === 0 || pieces.some(({ text }) => text === UNKNOWN_ARGUMENT)) return 0;
     // The path leaves no trace, so a version keeps its hashes when it becomes `previous`.
     const strip = (piece: Piece): Piece => ({ ...piece, path: withoutEnd(piece.path, paths) });
     return hashPieces(this.#program, pieces.map(strip));
+  }
+
+  #purposeOf(searched: Path): Purpose {
+    return {
+      choose: (consequent, alternate, rest) => {
+        const [one, other] = [depthOf(this.#program, consequent), depthOf(this.#program, alternate)];
+        if (one === other) return undefined;
+        this.hasChoice = true;
+        if (this.#depth === undefined) return undefined;
+        const depth = this.#depth - previousIn(searched) + previousIn(rest);
+        const isDeeper = depth > Math.min(one, other);
+        return isDeeper === one > other ? 'consequent' : 'alternate';
+      },
+    };
   }
 
   /** The key-value store records its limits itself. */

@@ -119,8 +119,8 @@ export class Program implements Surroundings {
     // Any property may be the one that a computed key names.
     for (let [root] = chainOf(object); root.type === 'MemberExpression' && !root.binding; [root] = chainOf(object))
       object = root.object;
-    const isAssigned = object === target && !/^(Call|New)Expression$/.test(node.type);
-    const { variables } = this.resolver.find({ node: object }, [], isAssigned ? 'assignment' : undefined);
+    const isAssignment = object === target && !/^(Call|New)Expression$/.test(node.type);
+    const { variables } = this.resolver.find({ node: object }, [], { isAssignment });
     const isReassigned = target.binding !== undefined && !/^(Call|New)Expression$/.test(node.type);
     for (const [binding, path] of variables.slice(0, isReassigned ? 1 : undefined))
       if (!binding.values.some((value) => value.node === node.right))

@@ -38,7 +38,17 @@ export interface Found {
   readonly keys: Set<string>;
 }
 
-type Purpose = 'assignment' | 'version';
+/** Narrows a search. */
+export interface Purpose {
+  /** Follows only the objects that an assignment to the last property changes. */
+  readonly isAssignment?: boolean;
+  /** Returns the branch of a condition that the running program has taken, if that is known. */
+  choose?(
+    consequent: Expression,
+    alternate: Expression | undefined,
+    path: Path,
+  ): 'consequent' | 'alternate' | undefined;
+}
 
 /** What a search needs to know about the whole program. */
 export interface Surroundings {
@@ -75,8 +85,7 @@ export class Resolver {
     this.program = program;
   }
 
-  /** @param purpose `assignment` follows only the objects that get the last property, and `version` those that have `previous` */
-  find({ node, frame }: Expression, path: Path = [], purpose?: Purpose): Found {
+  find({ node, frame }: Expression, path: Path = [], purpose: Purpose = {}): Found {
     const search = new Search(this, purpose);
     search.select(node, frame, path);
     return search;
@@ -128,12 +137,12 @@ class Search implements Found {
   readonly variables: (readonly [Binding, Path])[] = [];
   readonly keys = new Set<string>();
   readonly #resolver: Resolver;
-  readonly #purpose: Purpose | undefined;
+  readonly #purpose: Purpose;
   readonly #seen = new Map<Frame | undefined, Map<Binding, Set<string>>>();
   /** The variables that are being followed, with the length of the path at each. */
   readonly #active = new Map<Binding, number>();
 
-  constructor(resolver: Resolver, purpose: Purpose | undefined) {
+  constructor(resolver: Resolver, purpose: Purpose) {
     this.#resolver = resolver;
     this.#purpose = purpose;
   }
@@ -162,14 +171,12 @@ class Search implements Found {
   }
 
   #branch(test: Syntax, consequent: Syntax, alternate: Syntax | undefined, frame: Frame | undefined, path: Path): void {
-    const { pieces } = this;
-    const begin = pieces.push({ node: test, frame, path: [] });
-    this.select(consequent, frame, path);
-    const middle = pieces.push({ text: 'else', path: [] });
-    if (alternate !== undefined) this.select(alternate, frame, path);
-    // A running program that has a previous version has taken the only branch that gives one.
-    if (this.#purpose !== 'version' || path[0] !== 'previous') return;
-    if (middle === begin + 1 || middle === pieces.length) for (const at of [middle, begin]) pieces.splice(at - 1, 1);
+    const [one, other] = [consequent, alternate].map((node) => node && { node, frame });
+    const taken = this.#purpose.choose?.(one as Expression, other, path);
+    if (taken === undefined) this.pieces.push({ node: test, frame, path: [] });
+    if (taken !== 'alternate') this.select(consequent, frame, path);
+    if (taken === undefined) this.pieces.push({ text: 'else', path: [] });
+    if (taken !== 'consequent' && alternate !== undefined) this.select(alternate, frame, path);
   }
 
   #follow(binding: Binding, inner: Frame | undefined, wanted: Path): void {
@@ -237,7 +244,7 @@ class Search implements Found {
     for (const property of object.properties.toReversed()) {
       const { name, value, argument, kind } = property;
       // An assignment to a copy leaves the original unchanged.
-      if (argument && rest.length === 0 && this.#purpose === 'assignment') continue;
+      if (argument && rest.length === 0 && this.#purpose.isAssignment) continue;
       if (argument || name === '__proto__') this.select(argument ?? value, frame, path);
       else if (name === undefined) this.pieces.push({ node: property, frame, path });
       else if (first === ANY_KEY) this.keys.add(name);
