@@ -1,6 +1,6 @@
 import { type Context, defineActor } from '@troupe/actors';
+import { testSystem } from '@troupe/actors/testkit';
 import { plainToBytes } from '@troupe/state-machine';
-import { createSystem } from '@troupe/threads';
 import { expect, it } from 'vitest';
 import { CodeGate, peersIn } from './code-gate.ts';
 import type { ProgramCode } from './program-code.ts';
@@ -41,7 +41,9 @@ it.each([
   ['waits for a majority of the voters', ['a', 'b', 'x'], 0],
   ['cannot outrank its group while it knows no voters', [], 0],
 ])('a member %s', async (_name, voters, generation) => {
-  await using system = await createSystem({ nodes: 'inline' });
+  await using system = testSystem();
   await using member = await system.spawn(Member);
-  expect(await member.ask.generation(voters)).toBe(generation);
+  const reply = member.ask.generation(voters);
+  await system.advance(100);
+  expect(await reply).toBe(generation);
 });
