@@ -2,7 +2,7 @@
 import * as fc from 'fast-check';
 import { unpack } from 'msgpackr';
 import { type Flow, StepRejection } from 'troupe/workflow';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { repetitions } from '../repetitions.ts';
 import { define, never, setUp, setUpUnder } from './fixtures/kit.ts';
 
@@ -69,6 +69,40 @@ it.each([0, HOUR])('is parked by a failure that no code awaits, and repeats that
   await kit.workflows.retry('W', 'r');
   expect(await kit.result()).toBe('done');
   expect((await kit.workflows.history('W', 'r')).find(({ name }) => name === 'mail')?.status).toBe('completed');
+});
+
+describe.each([0, 1_000, HOUR])('a failed step, %i ms before the function returns', (pause) => {
+  async function run(use: (begin: (name: string) => Promise<unknown>, rest: () => Promise<unknown>) => unknown) {
+    const server = { isUp: false };
+    const kit = await setUp(
+      define(async (flow) => {
+        const mail = () => server.isUp || Promise.reject(new Error('no server'));
+        const rest = async () => void (pause > 0 && (await flow.sleep(pause)));
+        await use((name) => flow.step(name, name === 'a' ? mail : () => {}, { retry: { attempts: 1 } }), rest);
+        await rest();
+        return 'done';
+      }),
+    );
+    await kit.begin();
+    return { kit, server, result: await kit.result(2 * pause + 10) };
+  }
+
+  it.each(['chain', 'async function', 'Promise.all'] as const)('parks the run from an unawaited %s', async (form) => {
+    const { kit, server, result } = await run(FORMS[form]);
+    expect(result).toMatchObject({ code: 'TROUPE_WORKFLOW_PARKED', cause: { message: 'no server' } });
+    server.isUp = true;
+    await kit.workflows.retry('W', 'r');
+    expect(await kit.result(pause + 10)).toBe('done');
+  });
+
+  it('does not park the run if its promise gets a handler later', async () => {
+    const { result } = await run(async (begin, rest) => {
+      const mailing = (async () => await begin('a'))();
+      await rest();
+      await mailing.catch(() => {});
+    });
+    expect(result).toBe('done');
+  });
 });
 
 it.each<[string, '0.4' | '0.9', number, (flow: Flow) => Promise<unknown>]>([
