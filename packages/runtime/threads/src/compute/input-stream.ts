@@ -15,8 +15,8 @@ const LOG_BYTES = 256 * 1_024;
 const LENGTH_BYTES = 4;
 /** The first record starts here, so that no stream has the position 0. */
 const LOG_START = 4;
-/** The size of the buffer for inputs of a usual structure, and for one frame of announced keys. */
-const SMALL_BYTES = 32 * 1_024;
+/** Inputs up to this size share one buffer, because it costs more to give the encoder another than to copy most inputs. */
+const BUFFER_BYTES = 256 * 1_024;
 const USUAL_INPUT_BYTES = 4_096;
 /** Views up to this length are reused, because a new one costs more than encoding such an input. */
 const REUSED_VIEW_BYTES = 128;
@@ -45,13 +45,12 @@ class NewShapes implements AnnouncementLog {
 
 export class InputEncoder {
   readonly memory: SharedArrayBuffer = new SharedArrayBuffer(LOG_BYTES);
-  /** A getter of an input may submit another task. */
-  isEncoding = false;
   private readonly inspector = nodeInspector();
   private readonly log = Buffer.from(this.memory);
-  private readonly small = new Uint8Array(SMALL_BYTES);
-  private readonly views = Array.from({ length: REUSED_VIEW_BYTES }, (_, length) => this.small.subarray(0, length));
-  private readonly vacant: () => Uint8Array | undefined;
+  private readonly buffer = new Uint8Array(BUFFER_BYTES);
+  private readonly views = Array.from({ length: REUSED_VIEW_BYTES }, (_, length) => this.buffer.subarray(0, length));
+  /** A getter of an input may submit another task. */
+  private isEncoding = false;
   private shapes = new NewShapes();
   private encoder = this.newEncoder();
   /** The position at which the current stream's log begins. */
@@ -60,11 +59,6 @@ export class InputEncoder {
   private isFull = false;
   /** The inputs that depend on the log, and that a thread may still decode. */
   private dependents = 0;
-
-  /** @param vacant Returns memory to encode a larger input into. */
-  constructor(vacant: () => Uint8Array | undefined = () => undefined) {
-    this.vacant = vacant;
-  }
 
   /** The result may be borrowed. Pass its position to `release` when its task has ended. @throws TROUPE_VALUE_REFUSED */
   encode(value: unknown): EncodedInput {
@@ -89,19 +83,29 @@ export class InputEncoder {
 
   /** Returns undefined if the value must be encoded on its own. */
   private encodeInStream(value: unknown): EncodedInput | undefined {
-    const { encoder, shapes, small } = this;
-    const end = encoder.encodeUsual(value, small, 0, USUAL_INPUT_BYTES);
-    if (end >= 0) return this.inputOf(this.views[end] ?? small.subarray(0, end), NONE, true);
+    const { encoder, shapes, buffer } = this;
+    const end =
+      typeof value === 'string' ? this.encodeText(value) : encoder.encodeUsual(value, buffer, 0, USUAL_INPUT_BYTES);
+    if (end >= 0) return this.inputOf(this.views[end] ?? buffer.subarray(0, end), NONE, true);
     if (!this.logKeys()) return undefined;
     const { mark } = encoder;
-    const target = this.vacant();
-    const bytes = encoder.encodeToPost(value, target ?? 'lent');
+    const bytes = encoder.encodeToPost(value, buffer);
     // A value that took two attempts may have announced keys, which only its own thread would see.
     if (encoder.mark !== mark + shapes.records.length || !this.append(shapes.records)) return void encoder.rewind(mark);
     shapes.logged += shapes.records.length;
     shapes.records.length = 0;
     const moved = encoder.transfers.length > 0 ? encoder.takeTransfers() : NONE;
-    return this.inputOf(bytes, moved, bytes.buffer === target?.buffer || encoder.lends(bytes));
+    return this.inputOf(bytes, moved, bytes.buffer === buffer.buffer);
+  }
+
+  /** @returns the end of the frame, or -1 if the string does not fit or keys are due */
+  private encodeText(text: string): number {
+    const { encoder } = this;
+    const { mark } = encoder;
+    const end = encoder.encodeInto(text, this.buffer, 0, BUFFER_BYTES);
+    if (encoder.mark === mark) return end;
+    encoder.rewind(mark);
+    return -1;
   }
 
   private inputOf(bytes: Uint8Array, moved: WorkBytes['moved'], isBorrowed: boolean): EncodedInput {
@@ -110,12 +114,12 @@ export class InputEncoder {
 
   /** Logs the keys that are due, in frames that have no value. @returns false if the log is full */
   private logKeys(): boolean {
-    const { encoder, small } = this;
+    const { encoder, buffer } = this;
     for (;;) {
       const { mark } = encoder;
-      const end = encoder.encodeInto(null, small, 0, SMALL_BYTES);
+      const end = encoder.encodeInto(null, buffer, 0, BUFFER_BYTES);
       if (encoder.mark === mark) return end >= 0;
-      if (end < 0 || !this.append([small.subarray(0, end)])) return false;
+      if (end < 0 || !this.append([buffer.subarray(0, end)])) return false;
     }
   }
 

@@ -48,7 +48,7 @@ export class LateErrors {
   }
 
   end(): void {
-    clearTimeout(this.running?.grace);
+    if (this.hasReported) clearTimeout(this.running?.grace);
     this.running = undefined;
   }
 

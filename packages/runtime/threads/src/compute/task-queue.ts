@@ -42,8 +42,7 @@ const fitsRing = ({ bytes, moved }: WorkBytes): boolean => moved.length === 0 &&
 export class TaskModule {
   readonly url: string;
   readonly functions: Map<string, TaskFunction> = new Map();
-  /** An input that is likely to go straight to the ring is encoded there. */
-  readonly inputs: InputEncoder = new InputEncoder(() => (this.backlog.size === 0 ? this.ring.vacant() : undefined));
+  readonly inputs: InputEncoder = new InputEncoder();
   readonly ring: TaskRingWriter<Task> = new TaskRingWriter();
   /** Cancelled tasks stay here until they reach the front. */
   readonly backlog: Queue<Task> = new Queue();
@@ -82,6 +81,12 @@ export class TaskQueue {
   private readonly buffers = new InputBuffers();
   private functionCount = 0;
   private serial = 0;
+  private readonly threads: number;
+
+  /** @param threads The most threads that the pool can have. */
+  constructor(threads: number) {
+    this.threads = threads;
+  }
 
   moduleOf(url: string): TaskModule {
     let module = this.modules.get(url);
@@ -121,8 +126,7 @@ export class TaskQueue {
   /** @returns whether the task is in the ring, and not in the backlog */
   enqueue(task: Task, mayOffer: boolean): boolean {
     const { module, input } = task;
-    // A getter may submit a task while another input is being encoded into the ring.
-    if (mayOffer && module.backlog.size === 0 && !module.inputs.isEncoding && this.offer(task)) return true;
+    if (mayOffer && module.backlog.size === 0 && this.offer(task)) return true;
     if (input!.isBorrowed) task.input = { ...input!, bytes: this.buffers.copy(input!.bytes) };
     module.backlog.push(task);
     return false;
@@ -195,13 +199,16 @@ export class TaskQueue {
 
   private offer(task: Task): boolean {
     const input = task.input!;
-    const isInline = fitsRing(input);
+    const { ring } = task.module;
+    const isSmall = fitsRing(input);
     task.ticket = this.offered.nextTicket();
-    if (!task.module.ring.push(task, isInline ? input.bytes : NO_BYTES)) {
+    if (isSmall && ring.push(task, input.bytes)) task.input = undefined;
+    // A claim does not refill the ring. It must therefore have a task for each thread, even if their inputs do not fit.
+    else if ((!isSmall || ring.waiting < this.threads) && ring.push(task, NO_BYTES)) task.input = owned(input);
+    else {
       task.ticket = 0;
       return false;
     }
-    if (isInline) task.input = undefined;
     this.offered.add(task);
     return true;
   }

@@ -22,8 +22,6 @@ const DATA_BYTES = 4 * INPUT_BYTES_MAX;
 
 /** The ring wraps around early once this much of its front is free, so that its memory stays in the CPU's cache. */
 const CACHED_BYTES = INPUT_BYTES_MAX;
-/** An input that may be larger is encoded elsewhere, and copied. */
-const VACANT_BYTES = INPUT_BYTES_MAX / 2;
 /** Up to this length, a loop copies faster than a view and a native call. */
 const SHORT_BYTES = 48;
 
@@ -99,11 +97,10 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
     return this.entries.size > 0 ? this.entries.peek() : undefined;
   }
 
-  /** Returns memory for the next input, which `push` then need not copy, or undefined if the ring is nearly full. */
-  vacant(): Uint8Array | undefined {
+  /** The number of entries from `first` on. */
+  get waiting(): number {
     this.freeSlots();
-    const start = this.allocate(VACANT_BYTES);
-    return start < 0 ? undefined : new Uint8Array(this.memory, DATA_OFFSET + start, VACANT_BYTES);
+    return this.entries.size;
   }
 
   /**
@@ -113,13 +110,12 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
    * @returns false if the ring is full
    */
   push(entry: Entry, input: Uint8Array): boolean {
-    const isInPlace = input.length > SHORT_BYTES && input.buffer === this.memory;
-    const start = isInPlace ? input.byteOffset - DATA_OFFSET : this.allocate(input.length);
+    const start = this.allocate(input.length);
     if (start < 0) return false;
     const { words, floats } = this;
     const slot = (entry.slot = slotOf(this.tail));
-    if (!isInPlace) copy(input, 0, input.length, this.data, start);
-    // Aligned inputs are faster to encode.
+    copy(input, 0, input.length, this.data, start);
+    // Aligned inputs are faster to copy.
     this.end = (start + input.length + 7) & ~7;
     words[slot + SEQUENCE] = this.tail;
     words[slot + FUNCTION] = entry.functionId;
@@ -173,6 +169,7 @@ export class TaskRingWriter<Entry extends RingEntry> extends TaskRing {
     const { entries, end } = this;
     if (entries.size === 0) return 0;
     if (entries.size === SLOTS) return -1;
+    if (length === 0) return end;
     const oldest = this.words[entries.peek().slot + START]!;
     if (end < oldest) return end + length + 8 < oldest ? end : -1;
     const fitsFront = length + 8 < oldest;
@@ -199,13 +196,13 @@ export class TaskRingReader extends TaskRing {
   private readonly data = new Uint8Array(this.memory, DATA_OFFSET);
   /** No task before this one is waiting. */
   private next = (Atomics.load(this.words, TAIL) - SLOTS) | 0;
+  /** The last known tail. Reading it for every task would keep taking its cache line from the pool. */
+  private tail = this.next;
 
   /** Returns the ticket of the oldest waiting task, or 0 if there is none. */
   peek(): number {
     const { words } = this;
-    const tail = Atomics.load(words, TAIL);
-    if ((tail - this.next) >>> 0 > SLOTS) this.next = (tail - SLOTS) | 0;
-    for (; this.next !== tail; this.next = (this.next + 1) | 0) {
+    for (; this.next !== this.tail || this.readTail(); this.next = (this.next + 1) | 0) {
       const slot = slotOf(this.next);
       if (words[slot + STATUS]! <= 0) continue;
       const status = Atomics.load(words, slot + STATUS);
@@ -227,5 +224,12 @@ export class TaskRingReader extends TaskRing {
     task.inputLength = words[slot + LENGTH]!;
     copy(this.data, start, task.inputLength, task.input, 0);
     return Atomics.compareExchange(words, slot + STATUS, ticket, -threadId) === ticket;
+  }
+
+  /** @returns whether there are further slots */
+  private readTail(): boolean {
+    const tail = (this.tail = Atomics.load(this.words, TAIL));
+    if ((tail - this.next) >>> 0 > SLOTS) this.next = (tail - SLOTS) | 0;
+    return this.next !== tail;
   }
 }
