@@ -36,6 +36,7 @@ export const HEADLINES: readonly Headline[] = [
   },
   { title: 'Messages between threads', suite: 'threads', subjects, peer: 'messageport', peerTitle: 'MessagePort' },
   { title: 'Tasks in a pool', suite: 'tasks', subjects, peer: 'piscina', peerTitle: 'piscina' },
+  { title: 'Tasks in a pool', suite: 'tasks', subjects, peer: 'tinypool', peerTitle: 'tinypool' },
   {
     title: 'Entities over HTTP',
     suite: 'entities',
@@ -96,6 +97,7 @@ const OTHERS: readonly (readonly [SuiteName, workload: string, ...subjects: stri
   ['spawn', 'first-reply', 'troupe', 'piscina'],
   ['raft', 'first-put', 'troupe'],
   ['snapshot', 'under-load', 'troupe'],
+  ['snapshot', 'real-json', 'troupe', 'JSON', 'v8'],
 ];
 
 /** Returns the subjects whose figures are published for a workload, out of those that can run it. */
