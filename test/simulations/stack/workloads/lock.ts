@@ -45,7 +45,11 @@ export const lockWorkload = defineWorkload({
     async acquire({ handle, options, sleep }: LockCaller, [key, method]: [string, 'lock' | 'tryLock']) {
       const held = await handle[method](key, options);
       if (held === null) return null;
-      const release = () => held[Symbol.asyncDispose]();
+      // A lease can expire during a fault, and the disposal reports that.
+      const release = () =>
+        held[Symbol.asyncDispose]().catch((error) => {
+          if (error.code !== 'TROUPE_LOCK_LOST') throw error;
+        });
       sleep(HOLD_MAX).then(release, () => {});
       return held.token;
     },
