@@ -187,7 +187,11 @@ export class StagedWork {
     } else if (call === 'get') {
       const job = jobs.findLast(({ id }) => id !== undefined);
       run.expect('a job', (await queues.get(Jobs, job?.id ?? 2 ** 30))?.payload, job?.payload);
-    } else run.expect('the purged jobs', await queues.purge(Jobs), jobs.splice(0).length);
+    } else {
+      const purged = jobs.splice(0);
+      run.expect('the purged jobs', await queues.purge(Jobs), purged.length);
+      for (const [id, job] of this.#remembered) if (purged.includes(job)) this.#remembered.delete(id);
+    }
     if (this.hasHost)
       for (const job of this.#remembered.values()) job.admittedBy = Math.min(job.admittedBy, run.world.now);
   }
