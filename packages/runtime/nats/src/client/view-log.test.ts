@@ -80,11 +80,16 @@ describe.skipIf(!hasNatsServer())('the view log (needs nats-server)', { timeout:
     ['TROUPE_CLUSTER_VERSION', { wire: 1, cluster: 'TROUPE_CLUSTER_VERSION' }],
     ['TROUPE_CLUSTER_MISMATCH', { wire: 2, cluster: 'another' }],
   ])('makes a new process fail with %s if the running ones are incompatible', async (code, record) => {
-    const { connection, start, subjects } = await open(code);
-    connection.subscribe(subjects.heartbeats, {
-      callback: (_, { data }) => void (`${Buffer.from(data)}`.includes('process') && answer()),
+    const { connection, start, subjects, log } = await open(code);
+    const running = { process: 'b', incarnation: '0123456789abcdef', version: '', nodes: ['main'] };
+    await log.append({ position: 0, view: { number: 1, members: [running] } });
+    // A member that has not greeted is asked by name. It greets before it answers, so the start cannot miss it.
+    connection.subscribe(subjects.name(running.process), {
+      callback: (_, request) => {
+        connection.publish(subjects.heartbeats, JSON.stringify(record));
+        request.respond();
+      },
     });
-    const answer = (): void => connection.publish(subjects.heartbeats, JSON.stringify(record));
     await connection.flush();
     await expect(start('a')).rejects.toMatchObject({ code });
   });
