@@ -123,6 +123,8 @@ export interface FrameEncoder {
    * return a view of the start of `target`.
    */
   encodeToPost?(value: unknown, target: Uint8Array): Uint8Array;
+  /** Empties `transfers`, so that their shared memory can be freed. */
+  dropTransfers?(): void;
   /** The number of announcements so far. Shape numbers are reused only after `rewind`. */
   readonly mark?: number;
   /** Forgets the announcements made since `mark`, because their frames were not sent. */

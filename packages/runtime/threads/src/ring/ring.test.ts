@@ -1,4 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import * as util from 'node:util';
+import { queryObjects } from 'node:v8';
 import { Decoder, Encoder, valueInspector } from '@troupe/codec';
 import { TroupeError } from '@troupe/protocol';
 import { describe, expect, it } from 'vitest';
@@ -353,6 +355,25 @@ describe('a ring', () => {
 });
 
 describe('an out-of-band frame', () => {
+  it('does not keep its shared memory alive after it is posted', async () => {
+    const encoder = new Encoder({ inspector: valueInspector(util) });
+    encoder.stayInProcess();
+    let posted = 0;
+    const outOfBand = { post: () => void posted++ };
+    const writer = new RingWriter(createRingMemory(4096), encoder, { doorbell: sleepingBell().bell, outOfBand });
+    const sendShared = (): WeakRef<object> => {
+      const memory = new SharedArrayBuffer(8);
+      tell(writer, { memory });
+      return new WeakRef(memory);
+    };
+    const memory = sendShared();
+    await setImmediate();
+    // This runs a full garbage collection.
+    queryObjects(RingWriter, { format: 'count' });
+    expect([posted, memory.deref()]).toEqual([1, undefined]);
+    expect(tell(writer, 1)).toBe(SENT);
+  });
+
   it('keeps its position in the order', () => {
     const { writer, reader, sink } = ends(1024, { outOfBand: new LoopbackOutOfBand() });
     const big = { text: 'y'.repeat(10_000) };
