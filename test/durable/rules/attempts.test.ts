@@ -111,6 +111,10 @@ describe.each(['step', 'job'])('a %s', (kind) => {
       expect(await run([first, second], end)).toEqual({ code: AMBIGUOUS, applied: first, afterRetry: first });
     });
 
+    it('is rejected if it leaves out all tells to an entity', async () => {
+      expect(await run([[debit], []], end)).toEqual({ code: AMBIGUOUS, applied: [debit], afterRetry: [debit] });
+    });
+
     it('repeats its asks and applies its tells once', async () => {
       const result = await run(
         [

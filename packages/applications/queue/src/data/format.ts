@@ -134,6 +134,8 @@ export interface Entry {
   readonly deferrals?: number;
   /** The encoded calls of its failed attempts to entities, if they have sent tells. */
   readonly tellLog?: Uint8Array;
+  /** The number of pages in the list of entities that its attempts have told. */
+  readonly toldPages?: number;
   /** The deduplication id that a cancellation frees. It is absent in a topic, and for the id of a step. */
   readonly deduplicationId?: string;
   /** The id that then takes its place. */
@@ -174,6 +176,7 @@ export const KEYS = {
   schedule: (name: string): string => `#s/${name}`,
   context: (id: number): string => `#c/${pad(id)}`,
   payload: (id: number): string => `#p/${pad(id)}`,
+  told: (lane: string, id: number, page: number): string => `#t/${pad(id)}/${page}/${lane}`,
   /** The number of lanes that still need a payload. */
   references: (id: number): string => `#n/${pad(id)}`,
   id: (deduplicationId: string): string => `#i/${deduplicationId}`,

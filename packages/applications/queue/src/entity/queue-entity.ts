@@ -2,7 +2,7 @@
 
 import type { EntityContext, EntityDefinition, EntityRef } from '@troupe/entity';
 import { defineEntityIn, kernelOf } from '@troupe/entity/extension';
-import { expectItems, hasIntake, type IntakeProgress, REQUIRED } from '@troupe/entity/internal';
+import { expectItems, hasIntake, type IntakeProgress, REQUIRED, type ToldPages } from '@troupe/entity/internal';
 import { threshold } from '@troupe/protocol/internal';
 import {
   activeIn,
@@ -75,6 +75,8 @@ type Listing = { readonly lane: string; readonly states: readonly MessageState[]
 type Lookup = { readonly lane: string; readonly target: number | string; readonly cancels: boolean };
 /** The jobs whose request ids an entity would like to forget. */
 type Jobs = { readonly lane: string; readonly ids: readonly number[] };
+type Told = ToldPages & { readonly lane: string; readonly position: number; readonly id: number };
+type ToldPage = { readonly lane: string; readonly id: number; readonly page: number };
 type Pause = { readonly lane: string; readonly isPaused: boolean };
 type Change<P, R> = (state: State, payload: P, ctx: EntityContext) => Promise<R>;
 
@@ -90,6 +92,8 @@ export interface QueueProtocol {
   intake(upTo: number): Promise<IntakeProgress>;
   join(request: Join): { consumer: number; delay: number };
   exchange(request: Exchange): Promise<Reply>;
+  recordTold(change: Told): Promise<boolean>;
+  told(page: ToldPage): Promise<Uint8Array | undefined>;
   holders(): string[];
   /** Takes back messages from a process that has exited. Replies with whether it may have more. */
   recover(process: string): Promise<boolean>;
@@ -164,6 +168,9 @@ export function defineQueueEntity(meta: Pick<ImportMeta, 'url'>, settings: Setti
       },
       join: (state, request: Join, ctx) => join(state, laneOf(state, request.lane, ctx), request),
       exchange: moving((state, request: Exchange, ctx) => exchange(state, laneOf(state, request.lane, ctx), request)),
+      recordTold: (state, change: Told, ctx) =>
+        laneOf(state, change.lane, ctx).recordTold(change.position, change.id, change),
+      told: (_state, { lane, id, page }: ToldPage, ctx) => ctx.items.get(KEYS.told(lane, id, page)),
       holders: holdersOf,
       settleStepIds,
       recover: moving(async (state, process: string, ctx) => {

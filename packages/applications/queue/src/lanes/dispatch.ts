@@ -33,7 +33,7 @@ export type Outcome = { readonly position: number } & (Failure | { readonly erro
 /** A consumer's request in an exchange. */
 export interface Exchange extends Join {
   readonly consumer: number;
-  /** The completed messages that have no ordering key and no separate payload. */
+  /** The completed messages that have no ordering key and no items of their own. */
   readonly completed: readonly number[];
   readonly outcomes: readonly Outcome[];
   /** The other messages that the consumer has. The queue takes back any that is not mentioned. */

@@ -1,6 +1,7 @@
 /** The moves of messages within one lane, during one handler of the queue's entity. */
 
 import type { EntityContext } from '@troupe/entity';
+import type { ToldPages } from '@troupe/entity/internal';
 import { assert } from '@troupe/protocol';
 import {
   afterCrash,
@@ -97,7 +98,7 @@ export class Lane {
     return next;
   }
 
-  /** Removes a delivered message that has no ordering key and no separate payload, without reading it. */
+  /** Removes a delivered message that has no ordering key and no items of its own, without reading it. */
   completePlain(position: number): void {
     this.items.delete(KEYS.ready(this.name, position));
     this.state.aborting.delete(position);
@@ -116,7 +117,28 @@ export class Lane {
   /** Frees the ordering key and the payload of a message that has been deleted. */
   async finish(entry: Entry): Promise<void> {
     this.state.depth--;
-    await Promise.all([this.unblock(entry), dropPayload(entry, this.ctx)]);
+    await Promise.all([this.unblock(entry), this.dropItems(entry)]);
+  }
+
+  /** Stores the entities that the handler of an active message is about to tell. Returns false if it is no longer active. */
+  async recordTold(position: number, id: number, { from, pages }: ToldPages): Promise<boolean> {
+    const key = KEYS.ready(this.name, position);
+    const entry = await this.items.get<Entry>(key);
+    if (entry?.id !== id) return false;
+    const toldPages = from + pages.length;
+    for (const [offset, page] of pages.entries()) this.ctx.items.put(KEYS.told(this.name, id, from + offset), page);
+    this.dropTold(entry, toldPages);
+    if (toldPages !== entry.toldPages) this.items.put(key, { ...entry, toldPages });
+    return true;
+  }
+
+  private dropTold({ id, toldPages = 0 }: Entry, from = 0): void {
+    for (let page = from; page < toldPages; page++) this.ctx.items.delete(KEYS.told(this.name, id, page));
+  }
+
+  private dropItems(entry: Entry): Promise<void> {
+    this.dropTold(entry);
+    return dropPayload(entry, this.ctx);
   }
 
   async fail(position: number, { error, isFinal, delay, isDeferral, tellLog }: Failure): Promise<void> {
@@ -170,7 +192,7 @@ export class Lane {
     const { error: _error, failedAt: _failedAt, ...entry } = dead;
     items.delete(KEYS.dead(this.name, id));
     this.state.dead--;
-    if (!isRequeued) await dropPayload(entry, this.ctx);
+    if (!isRequeued) await this.dropItems(entry);
     else {
       const chain = entry.key === undefined ? undefined : await this.items.get<Chain>(KEYS.chain(this.name, entry.key));
       this.add({ ...entry, attempts: 0, crashes: 0, deferrals: 0, dueAt: this.now }, chain);
