@@ -5,12 +5,13 @@
 
 import { runRef } from '../run-state.ts';
 import type { Attempt } from './attempt.ts';
+import { reportUntilEnded } from './detached.ts';
 import type { Run } from './run.ts';
 
 const BACKGROUND = 'aborted';
 /** The time between two checks of a waiting run, in milliseconds. A crash delays the run by as much. */
 const CHECK_PERIOD = 2_000;
-/** How long compensations wait for an attempt on another node that has no timeout, in milliseconds. */
+/** How long compensations wait after each report of an attempt on another node that has no timeout, in milliseconds. */
 const UNTIMED_DELAY = 30_000;
 
 /** Keeps the run in memory until an attempt has ended, and then wakes it. */
@@ -32,10 +33,13 @@ export function watchAborted(
 export const hasAborted = ({ endedAt }: Run['state'], ctx: Run['ctx']): boolean =>
   endedAt === undefined && ctx.hasBackground(BACKGROUND);
 
-/** Called when the run leaves this node. */
-export function releaseAborted(run: Run): void {
+/** Called when the run leaves this node. After a move, its aborted attempts report to the next owner. */
+export function releaseAborted(run: Run, isMoved: boolean): void {
   if (!hasAborted(run.state, run.ctx)) return;
-  for (const each of run.attempts.aborted) delayCompensations(run, each.mayRunFor);
+  for (const each of run.attempts.aborted) {
+    delayCompensations(run, each.mayRunFor);
+    if (isMoved) void reportUntilEnded(run.kernel, each.describe(run.ctx.key));
+  }
   run.continueIn(1);
 }
 
@@ -45,7 +49,7 @@ export function forgetAborted({ attempts: { aborted }, ctx }: Run): void {
   aborted.clear();
 }
 
-/** Makes compensations wait for an attempt on another node, whose end the run will not learn. */
+/** Makes compensations wait for an attempt on another node. */
 export function delayCompensations({ state, now }: Run, delay: number): void {
   if (delay > 0) state.undoAfter = Math.max(state.undoAfter ?? 0, now + (delay === Infinity ? UNTIMED_DELAY : delay));
 }

@@ -12,6 +12,8 @@ import { type Renewal, runRef } from '../run-state.ts';
 export const LEASE = { length: 10_000, period: 500 } as const;
 /** To save writes, the run extends a lease only when it has less than this left. */
 export const RENEW_BELOW: number = 0.8 * LEASE.length;
+/** How long compensations wait for the next renewal of an aborted attempt. */
+export const RENEWAL_WAIT: number = 4 * LEASE.period;
 
 interface Holder extends Omit<Renewal, 'isInterrupted'> {
   readonly workflow: string;
@@ -19,19 +21,22 @@ interface Holder extends Omit<Renewal, 'isInterrupted'> {
 }
 
 type LeaseMessage =
-  /** Answered when the lease has ended. */
+  /** Answered when the lease has ended, or the run no longer wants the attempt. */
   | { readonly op: 'workflow-keep-lease'; readonly holder: Holder }
   | { readonly op: 'workflow-end-lease'; readonly holder: Holder };
 
-export interface DetachedAttempt {
+export interface AbortedAttempt {
   readonly holder: Holder;
+  mayRunFor(): number;
+}
+
+export interface DetachedAttempt extends AbortedAttempt {
   /** Ends the attempt if it has exceeded a timeout. */
   checkTimeout(): void;
   /** Aborts the attempt, and blocks its later sends. */
   abandon(): void;
   /** Resolves when its function has ended. */
   ended(): Promise<void>;
-  mayRunFor(): number;
 }
 
 export class Lease {
@@ -64,8 +69,9 @@ export class Lease {
     if (this.isEnded) return;
     this.end();
     attempt.abandon();
-    if (isUnwanted) await Promise.race([attempt.ended(), leasePeriod(kernel)]);
-    await renew(kernel, { ...attempt.holder, runsFor: isUnwanted ? attempt.mayRunFor() : 0 }, true);
+    if (!isUnwanted) return void (await renew(kernel, attempt.holder, true));
+    await Promise.race([attempt.ended(), leasePeriod(kernel)]);
+    await reportUntilEnded(kernel, attempt);
   }
 
   private arm(): void {
@@ -81,6 +87,15 @@ export class Lease {
   }
 }
 
+/** Reports how long an aborted attempt may still run, until it or its run has ended. Never rejects. */
+export async function reportUntilEnded(kernel: BareKernel, { holder, mayRunFor }: AbortedAttempt): Promise<void> {
+  do {
+    if ((await renew(kernel, { ...holder, runsFor: mayRunFor() }, true)) === false) return;
+    // A heartbeat postpones the timeout.
+    await sleep(kernel, Math.min(LEASE.length, Math.max(LEASE.period, Math.ceil(mayRunFor() / 2))));
+  } while (mayRunFor() > 0 && !kernel.nodes.isClosed);
+}
+
 /** Renews the leases of a process, on its main node. */
 export class LeaseKeeper {
   private readonly kernel: BareKernel;
@@ -90,7 +105,11 @@ export class LeaseKeeper {
   constructor(kernel: BareKernel) {
     this.kernel = kernel;
     kernel.control.register<LeaseMessage>({
-      'workflow-keep-lease': { fields: [], handle: (from, { holder }) => this.keep(from, holder) },
+      'workflow-keep-lease': {
+        fields: [],
+        handle: (from, { holder }) =>
+          new Promise<void>((resolve) => void this.keep(from, holder, resolve).then(resolve)),
+      },
       'workflow-end-lease': { fields: [], handle: (_from, { holder }) => this.nodes.delete(JSON.stringify(holder)) },
     });
   }
@@ -99,29 +118,35 @@ export class LeaseKeeper {
     for (const [key, node] of this.nodes) if (node === down) this.nodes.delete(key);
   }
 
-  private async keep(node: number, holder: Holder): Promise<void> {
+  /** Continues after `onUnwanted` until the node ends the lease, because a blocked thread cannot abort its attempt. */
+  private async keep(node: number, holder: Holder, onUnwanted: () => void): Promise<void> {
     const { kernel, nodes } = this;
     const key = JSON.stringify(holder);
     nodes.set(key, node);
-    for (let renewedAt = kernel.timers.now(); ;) {
+    for (let renewedAt = kernel.timers.now(), runsFor = 0; ;) {
       await leasePeriod(kernel);
       const now = kernel.timers.now();
       const timeLeft = renewedAt + RENEW_BELOW - 2 * LEASE.period - now;
-      const isWanted = nodes.has(key) && timeLeft > 0 && (await renew(kernel, holder, false, timeLeft));
-      if (isWanted === false) return void nodes.delete(key);
-      if (isWanted) renewedAt = now;
+      if (!nodes.has(key) || timeLeft <= 0) return void nodes.delete(key);
+      const isWanted = await renew(kernel, { ...holder, runsFor }, false, timeLeft);
+      if (isWanted !== undefined) renewedAt = now;
+      if (isWanted !== false) continue;
+      runsFor = RENEWAL_WAIT;
+      onUnwanted();
     }
   }
 }
 
-export const leasePeriod = ({ timers }: BareKernel): Promise<void> =>
-  new Promise((resolve) => void timers.after(LEASE.period, resolve));
+const sleep = ({ timers }: BareKernel, delay: number): Promise<void> =>
+  new Promise((resolve) => void timers.after(delay, resolve));
+
+export const leasePeriod = (kernel: BareKernel): Promise<void> => sleep(kernel, LEASE.period);
 
 /** Runs `work` on behalf of no handler or step, whose end would block its calls. */
 export const outside = (kernel: BareKernel, work: () => void): void =>
   Caller.outside(() => kernel.current.as(undefined, work));
 
-/** Resolves with whether the attempt may continue, or with undefined if the run does not answer. */
+/** Resolves with whether the run expects further renewals, or with undefined if the run does not answer. */
 function renew(
   kernel: BareKernel,
   { workflow, id, ...attempt }: Holder,
