@@ -1,48 +1,128 @@
-/** Makes a state that its handler has left to background work read-only, so that a change throws instead of being lost. */
+/** Makes a state read-only when its handler has returned, so that a change throws instead of being lost. */
 
+import { EntityAddress } from '@troupe/actors/host';
 import { entityError } from '../errors.ts';
-import { tryEncode } from './working-state.ts';
 
-function rejectChange(): never {
-  const message =
-    "Cannot change an entity's state after its handler has returned, because the change would not be saved. Ask the entity to change it, or work on a copy.";
-  throw entityError('TROUPE_ENTITY_READ_ONLY', message);
+export function lateChangeError(entity = 'an entity'): Error {
+  const message = `Cannot change the state of ${entity} after its handler has returned, because the change would not be saved. Await the work in the handler, ask the entity to make the change, or work on a copy.`;
+  return entityError('TROUPE_ENTITY_READ_ONLY', message);
 }
 
-const guards = (names: readonly string[]): PropertyDescriptorMap =>
-  Object.fromEntries(names.map((name) => [name, { value: rejectChange }]));
+function rejectChange(): never {
+  throw lateChangeError();
+}
 
-/** By prototype, the methods that change a frozen object. */
-const GUARDS = new Map<unknown, PropertyDescriptorMap>([
-  [null, {}],
-  [Object.prototype, {}],
-  [Array.prototype, {}],
-  [Map.prototype, guards(['set', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed'])],
-  [Set.prototype, guards(['add', 'delete', 'clear'])],
-  [Date.prototype, guards(Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set')))],
+/** The methods that would change a frozen object. */
+const MUTATORS = new Map<unknown, readonly string[]>([
+  [Map.prototype, ['set', 'delete', 'clear', 'getOrInsert', 'getOrInsertComputed']],
+  [Set.prototype, ['add', 'delete', 'clear']],
+  [Date.prototype, Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set'))],
 ]);
+const GUARD: PropertyDescriptor = { value: rejectChange };
+
+const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
+
+/** Instances of other classes are never frozen or inspected, because a read may fill their caches. */
+const isContainer = (prototype: unknown): boolean =>
+  prototype === Object.prototype ||
+  prototype === Array.prototype ||
+  prototype === null ||
+  prototype === Map.prototype ||
+  prototype === Set.prototype;
+
+const isImmutable = (object: object): boolean =>
+  object instanceof EntityAddress || String(Reflect.get(object, Symbol.toStringTag)).startsWith('Temporal.');
+
+/** The objects that belong to a state, each with whether `freezeState` has reached it. */
+export type OwnObjects = Map<object, boolean>;
+
+/** Call it before a handler gets the state. */
+export function objectsOf(state: unknown): OwnObjects {
+  const objects: OwnObjects = new Map(isObject(state) ? [[state, false]] : []);
+  const add = (part: object): object => {
+    objects.set(part, false);
+    return part;
+  };
+  for (const object of objects.keys()) if (isContainer(Object.getPrototypeOf(object))) replaceParts(object, add);
+  return objects;
+}
+
+export interface Frozen {
+  /** The objects of the state that can still be changed. */
+  readonly unfrozen: readonly object[];
+  /** The copies that have replaced the program's objects, by their originals. */
+  readonly copies: ReadonlyMap<object, object>;
+}
 
 /**
- * Binary data cannot be frozen. Instances of other classes are skipped too, because a read may fill their caches.
- *
- * @param bytes The encoding of the state.
- * @returns If it has skipped anything, a function that throws TROUPE_ENTITY_READ_ONLY once after each change.
+ * @param own Any other object may be a module's constant or a part of a payload, which the program can still change. The
+ * state gets a copy of it.
+ * @param clone Copies an object that cannot be frozen.
+ * @param freezesDates Freezing a date costs as much as freezing a hundred plain objects.
  */
-export function freezeState(state: unknown, bytes: Uint8Array): (() => void) | undefined {
-  const objects = new Set<object>();
-  const add = (value: unknown): void => void (typeof value === 'object' && value !== null && objects.add(value));
-  add(state);
-  for (const object of objects) {
-    const methods = GUARDS.get(Object.getPrototypeOf(object));
-    if (methods === undefined) continue;
-    if (object instanceof Map) object.keys().forEach(add);
-    (object instanceof Map || object instanceof Set ? object.values().toArray() : Object.values(object)).forEach(add);
-    Object.freeze(Object.isExtensible(object) ? Object.defineProperties(object, methods) : object);
-  }
-  if (objects.values().every((object) => GUARDS.has(Object.getPrototypeOf(object)))) return undefined;
-  return () => {
-    const before = bytes;
-    bytes = tryEncode(state);
-    if (Buffer.compare(before, bytes) !== 0) rejectChange();
+export function freezeState(
+  state: unknown,
+  own: OwnObjects,
+  clone: (object: object) => object,
+  freezesDates: boolean,
+): Frozen {
+  const copies = new Map<object, object>();
+  const unfrozen: object[] = [];
+  const reached: object[] = [];
+  const copy = (object: object): object => {
+    const result = shallowCopy(object) ?? clone(object);
+    reached.push(result);
+    return result;
   };
+  const adopt = (object: object): object => {
+    const isReached = own.get(object);
+    if (isReached === undefined) return isImmutable(object) ? object : copies.getOrInsertComputed(object, copy);
+    if (!isReached) reached.push(object);
+    own.set(object, true);
+    return object;
+  };
+  if (isObject(state)) adopt(state);
+  for (const object of reached) {
+    const prototype: unknown = Object.getPrototypeOf(object);
+    if (isContainer(prototype)) replaceParts(object, adopt);
+    else if (!freezesDates || prototype !== Date.prototype) {
+      if (!isImmutable(object)) unfrozen.push(object);
+      continue;
+    }
+    if (prototype !== Object.prototype)
+      for (const name of MUTATORS.get(prototype) ?? []) Reflect.defineProperty(object, name, GUARD);
+    Object.freeze(object);
+  }
+  return { unfrozen, copies };
+}
+
+function shallowCopy(object: object): object | undefined {
+  const prototype = Object.getPrototypeOf(object);
+  if (prototype === Date.prototype) return new Date(object as Date);
+  if (!isContainer(prototype)) return undefined;
+  if (Array.isArray(object)) return object.slice();
+  if (object instanceof Map) return new Map(object);
+  return object instanceof Set ? new Set(object) : Object.setPrototypeOf({ ...object }, prototype);
+}
+
+/** Calls `replace` with each object in a container. The container is changed only if a result differs. */
+function replaceParts(container: object, replace: (part: object) => object): void {
+  if (Array.isArray(container)) {
+    for (let index = 0; index < container.length; index++) replaceField(container, index, container[index], replace);
+  } else if (container instanceof Map || container instanceof Set) {
+    const parts = [...container.keys(), ...(container instanceof Map ? container.values() : [])];
+    const results = parts.map((part) => (isObject(part) ? replace(part) : part));
+    if (results.every((result, index) => Object.is(result, parts[index]))) return;
+    const { size } = container;
+    container.clear();
+    for (let index = 0; index < size; index++)
+      if (container instanceof Map) container.set(results[index], results[size + index]);
+      else container.add(results[index]);
+  } else for (const key in container) replaceField(container, key, container[key as never], replace);
+}
+
+function replaceField(container: object, key: PropertyKey, part: unknown, replace: (part: object) => object): void {
+  if (!isObject(part)) return;
+  const result = replace(part);
+  if (result !== part) Reflect.set(container, key, result);
 }

@@ -35,7 +35,7 @@ export interface Surroundings {
   readonly deadlocks: Deadlocks;
   readonly codeWaits: CodeWaits;
   readonly lasting: LastingWork;
-  readonly monitor: { onReminder(definition: string, milliseconds: number): void };
+  readonly monitor: { onReminder(definition: string, milliseconds: number): void; onLateChange(error: Error): void };
   /** Called when the activation has an output or a change. */
   onOutput(activation: Activation): void;
   /** Saves the activation soon, unless another change saves it first. */

@@ -108,10 +108,15 @@ function limited<T>({ host }: Lifetime, read: () => Promise<T>): (timeout: numbe
     );
 }
 
+/** How long a change of a state that was not saved degrades the health report, in milliseconds. */
+const LATE_CHANGE_SHOWN = 60_000;
+
 /** The entities of one node. A collection counts them, so that an activation costs nothing. */
 export class NodeMonitor {
   private readonly monitor: Monitor;
   private readonly delays = new Map<string, Series>();
+  private readonly timers: BareKernel['timers'];
+  private lateChange: { readonly reason: string; readonly at: number } | undefined = undefined;
   private kind: ServiceKind;
   private name = '';
   private definitions: readonly string[] = [];
@@ -123,6 +128,7 @@ export class NodeMonitor {
     invoker: Invoker,
   ) {
     this.kind = kind;
+    this.timers = kernel.timers;
     this.monitor = kernel.use(Monitor);
     this.monitor.add({ type: 'handlers', name: kind }, ({ stuckAfter, wantsMetrics }) => {
       const stuck = invoker.stuck(stuckAfter).map(({ type, key, kind, milliseconds }) => ({
@@ -130,7 +136,10 @@ export class NodeMonitor {
         handler: kind,
         milliseconds,
       }));
-      const { parts = [], samples = [] } = stuckFindings(this.kind, stuck);
+      const { parts: found = [], samples = [] } = stuckFindings(this.kind, stuck);
+      const { at = -Infinity, reason = '' } = this.lateChange ?? {};
+      const showsChange = stuck.length === 0 && this.timers.now() - at < LATE_CHANGE_SHOWN;
+      const parts = showsChange ? found.map((part) => ({ ...part, state: 'degraded' as const, reason })) : found;
       if (!wantsMetrics) return { parts };
       const counts = new Map(this.definitions.map((definition) => [definition, 0]));
       for (const { type } of activations.values()) counts.set(type.name, (counts.get(type.name) ?? 0) + 1);
@@ -154,6 +163,11 @@ export class NodeMonitor {
       const labels = { kind: this.kind, name, definition };
       this.delays.set(definition, this.monitor.series.acquire('troupe.entity.reminder.delay', labels));
     }
+  }
+
+  /** Reports a change of a state that was made after its handler had returned. */
+  onLateChange({ message }: Error): void {
+    this.lateChange = { reason: message, at: this.timers.now() };
   }
 
   /** Records how long after its due time a reminder fires. */
