@@ -119,6 +119,11 @@ const define = (release: Release) => ({
 export const RELEASES = { 1: define(1), 2: define(2) };
 export type AnyType = keyof (typeof RELEASES)[1];
 
+/** A process lists these for the types that it does not run, so that it may introduce the others. */
+export const NAMES = TYPES.map((type) =>
+  defineEntity({ url: `${import.meta.url}?name` }, type, { init: () => ({}), on: {} }),
+);
+
 /** Only the first attempt of its step takes time. */
 export const Job = defineWorkflow(import.meta, 'Job', async (flow, { id, ticks }: { id: number; ticks: number }) => {
   await flow.step('work', ({ ctx }) => (onStart(id) === 1 ? ctx.sleep(ticks) : undefined));

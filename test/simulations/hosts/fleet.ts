@@ -8,7 +8,7 @@ import { createSystem } from '@troupe/threads';
 import type { Workflows } from '@troupe/workflow';
 import type { Run } from '../model/run.ts';
 import { PROCESSES } from '../model/simulation.ts';
-import { type AnyType, Job, RELEASES, Reports, TYPES, type Type } from './definitions.ts';
+import { type AnyType, Job, NAMES, RELEASES, Reports, TYPES, type Type } from './definitions.ts';
 import { type Assignment, type Candidate, Layout, shardOf } from './layout.ts';
 import { WatchedStore } from './store.ts';
 
@@ -144,7 +144,7 @@ export class Fleet {
     const open = async (store = this.store): Promise<Service> => {
       const listed = types.map((type) => RELEASES[release][type]);
       const options = {
-        entities: listed,
+        entities: [...listed, ...NAMES.filter((each) => this.isCluster && !types.includes(each.name as Type))],
         storage: store.linkFrom(process),
         activeMax,
         handoffTimeout: HANDOFF_TIMEOUT,

@@ -33,7 +33,7 @@ export const ENTITY_ERRORS = {
   TROUPE_ENTITY_READ_ONLY:
     'A read-only handler, a stream, background work or work that outlived its handler tried to change the entity, or a handler changed it after `ctx.erase()`. Make the change in an ordinary handler, before it returns, and not in one that erases.',
   TROUPE_ENTITY_DEFINITION_MISSING:
-    'A start adds an entity definition and omits one that has stored entities, as a rename would. Nothing was changed. Keep the former name in `defineEntity`, or list both definitions in this start.',
+    'A start adds an entity definition and omits one that has stored entities, as a rename would. Nothing was changed. Keep the former name in `defineEntity`, or list both definitions in this start. A definition without handlers is enough.',
   TROUPE_ENTITY_TELL_INVALID:
     "A tell could not be tied to a running handler, step or job, and was not sent. Elsewhere, call a durable entity with `send` or `ask`. In an entity's handler, write `ctx.tell(Definition, key).kind(payload)` or `ctx.tell(ref).kind(payload)` for each message, before the handler returns.",
   TROUPE_ENTITY_TELL_AMBIGUOUS:
