@@ -64,32 +64,83 @@ it('runs a restore that was edited to add a field', async () => {
 
 const KEEPS_LOG = 'keeps its log, because its snapshot omits something that commands have changed.';
 
-it.each(['raft', 'paxos', 'pbft'])('%s keeps its log if the state cannot be copied', async (protocol) => {
-  class Users {}
-  const inClass = (state: object) => Object.assign(new Users(), state);
-  const program: Program = {
-    ...users,
-    create: () => inClass(users.create()),
-    restore: (data) => inClass(users.restore?.(data)),
+/** The state of the program is an instance of an unregistered class, which cannot be stored whole. */
+function inClass(program: Program): Program {
+  class Users {
+    readonly labels = new WeakMap();
+  }
+  return {
+    ...program,
+    create: () => Object.assign(new Users(), program.create()),
+    restore: (data) => Object.assign(new Users(), program.restore?.(data)),
   };
-  const { answer, health } = await crash(`a machine on ${protocol}`, program, [0, 3 * INTERVAL]);
-  expect(answer).toEqual([3 * INTERVAL, 1, null]);
-  expect(health).toContain(`${KEEPS_LOG} state.banned`);
+}
+
+function padded(mebibytes: number): Program {
+  const padding = 'x'.repeat(mebibytes << 20);
+  return {
+    ...users,
+    create: () => ({ ...users.create(), padding }),
+    restore: (data) => ({ ...users.restore?.(data), padding }),
+  };
+}
+
+describe.each(['raft', 'paxos', 'pbft'])('a state that cannot be copied on %s', { timeout: 180_000 }, (protocol) => {
+  it.each([
+    [0, 0],
+    [0, 2 * INTERVAL],
+    [17, 0],
+  ])('keeps its log, with %i MiB and a field that is filled after %i writes', async (mebibytes, before) => {
+    const { answer, health } = await crash(`a machine on ${protocol}`, inClass(padded(mebibytes)), [
+      before,
+      2 * INTERVAL,
+    ]);
+    expect(answer).toEqual([before + 2 * INTERVAL, 1, null]);
+    expect(health).toContain(`${KEEPS_LOG} state.banned`);
+  });
 });
 
-describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 60_000 }, (protocol) => {
+describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 180_000 }, (protocol) => {
+  const engine = `a machine on ${protocol}`;
+
   it.each([5, 17])('keeps an omitted field beside %i MiB', async (mebibytes) => {
-    const padding = 'x'.repeat(mebibytes << 20);
-    const program: Program = {
-      ...users,
-      create: () => ({ ...users.create(), padding }),
-      restore: (data) => ({ ...users.restore?.(data), padding }),
-    };
     const writes = (mebibytes > 16 ? 2 : 1) * INTERVAL + 2;
-    const { answer, log } = await crash(`a machine on ${protocol}`, program, [0, writes]);
+    const { answer, log } = await crash(engine, padded(mebibytes), [0, writes]);
     expect(answer).toEqual([writes, 1, null]);
     expect(log).toContain('state.banned');
   });
+
+  it('keeps an omitted field that is filled after a snapshot has passed its check', async () => {
+    const { answer } = await crash(engine, padded(2), [2 * INTERVAL, 2 * INTERVAL]);
+    expect(answer).toEqual([4 * INTERVAL, 1, null]);
+  });
+
+  it('keeps an omitted field if it crashes before a long check could end', async () => {
+    const program = padded(17);
+    function* restoreInTurns(data: Uint8Array) {
+      for (let left = 200_000; left > 0; left--) yield;
+      return program.restore?.(data);
+    }
+    const { answer } = await crash(engine, { ...program, restoreInTurns } as Program, [0, INTERVAL + 2]);
+    expect(answer).toEqual([INTERVAL + 2, 1, null]);
+  });
+
+  it('keeps an omitted field beside 33 MiB through a clean stop', async () => {
+    const main = mainOf(engine, padded(33));
+    await simulateProcesses({ processes: { host: main } }, async (world) => {
+      await world.whenUp('host');
+      await world.call('host', ({ write }) => write(BANNED));
+      await world.stop('host');
+      await world.start('host');
+      expect(await world.call('host', ({ read }) => read(0))).toEqual([0, 1, null]);
+    });
+  });
+});
+
+it('pbft keeps its log if the whole state exceeds what its store can hold', { timeout: 180_000 }, async () => {
+  const { answer, health } = await crash('a machine on pbft', padded(33), [0, 2 * INTERVAL]);
+  expect(answer).toEqual([2 * INTERVAL, 1, null]);
+  expect(health).toContain(`${KEEPS_LOG} state.banned`);
 });
 
 describe('a machine with private fields', () => {

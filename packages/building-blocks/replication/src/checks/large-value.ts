@@ -3,6 +3,8 @@ import { type LogStore, VOLUME_BOUNDS } from '@troupe/storage';
 
 /** A blob would hold more, but the cores drop all blobs other than their own snapshots. */
 const PART_BYTES = VOLUME_BOUNDS.valueBytesMax;
+/** It leaves some values for the store's other uses. */
+export const LARGE_VALUE_BYTES_MAX = (VOLUME_BOUNDS.valuesMax - 64) * PART_BYTES;
 
 const partName = (name: string, index: number): string => (index === 0 ? name : `${name}@${index}`);
 

@@ -19,8 +19,8 @@ export class PrivateFields implements Disposable {
   #connection: { readonly session: Session; readonly slot: string } | null | undefined;
 
   /**
-   * Returns each private field's name and its values in two instances of one class, or undefined if none can be read. That is
-   * also so in a runtime or under permissions without the inspector.
+   * Returns each private field's name and its values in two instances of one class, or undefined if they are native
+   * objects. That is also so in a runtime or under permissions without the inspector.
    */
   pairsOf(one: object, other: object): (readonly [name: string, one: unknown, other: unknown])[] | undefined {
     const prototype: unknown = Object.getPrototypeOf(one);
@@ -28,8 +28,9 @@ export class PrivateFields implements Disposable {
     if (left <= 0) return left === 0 ? [] : undefined;
     try {
       const [first, second] = [this.#read(one), this.#read(other)];
-      this.#left.set(prototype, first.length === 0 ? -1 : left - 1);
-      return first.length === 0 ? undefined : first.map(([name, value], at) => [name, value, second[at]?.[1]]);
+      const isOpaque = first.length === 0 && isNative(prototype);
+      this.#left.set(prototype, isOpaque ? -1 : first.length === 0 ? 0 : left - 1);
+      return isOpaque ? undefined : first.map(([name, value], at) => [name, value, second[at]?.[1]]);
     } catch {
       this.#left.set(prototype, -1);
       return undefined;
@@ -81,6 +82,13 @@ export class PrivateFields implements Disposable {
       Reflect.deleteProperty(globalThis, Symbol.for(SLOT));
     }
   }
+}
+
+/** Whether a class is, or extends, one that may hold a resource outside its fields. */
+function isNative(prototype: unknown): boolean {
+  const parent: unknown = prototype && Object.getPrototypeOf(prototype);
+  if (parent === null || prototype === WeakMap.prototype || prototype === WeakSet.prototype) return false;
+  return /\[native code\]\s*}$/.test(`${(prototype as object).constructor}`) || isNative(parent);
 }
 
 /** A session with its own thread answers synchronously. */

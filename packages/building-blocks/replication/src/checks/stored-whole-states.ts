@@ -1,71 +1,57 @@
 /** The [whole states](./whole-state.ts) of a member that cannot add them to its snapshots, because all members must agree on those. */
 import type { Context } from '@troupe/actors';
-import { clientHost } from '@troupe/service-kit';
 import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
-import type { ScanQueue } from '@troupe/state-machine/internal';
 import type { AnyMachine } from './check-messages.ts';
 import type { Work } from './fallback.ts';
-import { readLargeValue, writeLargeValue } from './large-value.ts';
-import { NEEDS_REPLAY, PeriodicCheck, type WholeState, withWholeState } from './whole-state.ts';
+import { LARGE_VALUE_BYTES_MAX, readLargeValue, writeLargeValue } from './large-value.ts';
+import { PostponedSnapshot } from './state-samples.ts';
+import { PeriodicCheck, type WholeState, withWholeState } from './whole-state.ts';
 
 interface Stored {
   readonly format: number;
-  /** The last two, because the snapshot of the later one may not be durable. */
+  /** Oldest first. */
   readonly states: readonly (readonly [position: number, whole: WholeState])[];
+}
+
+/** The commands since the stable checkpoint. */
+export interface Journal {
+  /** The position of that checkpoint. */
+  readonly start: number;
+  /** Returns a separate state that has run those commands, and no reads. */
+  replay(): Work<unknown>;
 }
 
 const NAME = 'whole-states';
 const FORMAT = 1;
-/** Checkpoints are frequent, and calls wait for them. */
-const ALWAYS_CHECKED_BYTES = 16 << 10;
 
 /** @internal Checks the checkpoints of a member, and keeps what they omit in its store. */
 export class StoredWholeStates {
-  readonly #ctx: Context;
   readonly #store: OpenStore;
   readonly #machine: AnyMachine;
-  readonly #scans: ScanQueue;
   readonly #check: PeriodicCheck;
-  /** The check of a large state, which ends after its checkpoint. */
-  #pending: Work<void> | undefined;
-  /** Whether the last checkpoint may omit something that no stored state has. */
-  #hasSkipped = false;
-  /** The size of the last checkpoint. */
-  #bytes = 0;
-  #running: Work<void> | undefined;
+  /** Whether a checkpoint has omitted a part of the running state, which may be a cache. */
+  #hasDiffered = false;
 
-  constructor(ctx: Context, store: OpenStore, machine: AnyMachine, scans: ScanQueue) {
-    this.#ctx = ctx;
+  constructor(ctx: Context, store: OpenStore, machine: AnyMachine) {
     this.#store = store;
     this.#machine = machine;
-    this.#scans = scans;
-    this.#check = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
+    this.#check = new PeriodicCheck(ctx, machine);
+  }
+
+  /** Whether the checkpoints of this state are checked. */
+  isDue(state: unknown): boolean {
+    return this.#check.isDue(state);
   }
 
   /**
-   * Returns the work that must precede the checkpoint of this state, if there is any. It throws if the checkpoint would lose data.
+   * Returns the work that must precede the checkpoint of this state, if there is any. It throws if the checkpoint would lose
+   * data. Commands must wait for it, because the checkpoint replaces the log.
    *
-   * @param isStopping a stop has its own check, so only a checkpoint that is known to be incomplete needs this one
-   * @param replay returns the work that gives a separate state at this position, without the effects of reads
+   * @param bytes the size of the last checkpoint
    */
-  beforeCheckpoint(
-    position: number,
-    state: unknown,
-    isStopping: boolean,
-    replay: () => Work<unknown>,
-  ): Work<void> | undefined {
-    if (!this.#check.isDue(state)) return undefined;
-    const isSkipped = this.#pending !== undefined || (isStopping && this.#read().length === 0);
-    if (this.#check.isIncomplete || !isSkipped) return this.#keep(position, state, isStopping, replay);
-    this.#hasSkipped = true;
-    return undefined;
-  }
-
-  /** Call it when the machine has given a snapshot, or has failed to. */
-  onSnapshot(bytes: number): void {
-    this.#bytes = bytes;
-    if (this.#pending !== undefined && this.#pending !== this.#running) this.#continue((this.#running = this.#pending));
+  beforeCheckpoint(position: number, state: unknown, bytes: number, journal: Journal): Work<void> | undefined {
+    return this.isDue(state) ? this.#keep(position, state, bytes, journal) : undefined;
   }
 
   /** @throws a PostponedSnapshot if only the log is known to hold all data of this state */
@@ -79,45 +65,26 @@ export class StoredWholeStates {
     return whole === undefined ? restored : yield* withWholeState(this.#machine, restored, whole);
   }
 
-  stop(): void {
-    this.#pending = undefined;
-  }
-
-  *#keep(position: number, state: unknown, isStopping: boolean, replay: () => Work<unknown>): Work<void> {
-    // A replay would begin at a checkpoint whose omitted data only the running state has.
-    const mustWait = this.#check.isIncomplete && (this.#pending !== undefined || this.#hasSkipped);
-    this.#pending = undefined;
-    this.#hasSkipped = false;
-    const whole = yield* this.#check.ofState(state, mustWait || isStopping);
-    if (whole !== NEEDS_REPLAY) this.#write(position, whole);
-    else if (!this.#check.isSlow || mustWait || isStopping) yield* this.#keepReplayed(position, replay());
-    else this.#pending = this.#keepReplayed(position, replay(), this.#scans);
-  }
-
-  *#keepReplayed(position: number, replay: Work<unknown>, scans?: ScanQueue): Work<void> {
-    const [, whole] = (yield* this.#check.ofReplay(replay, (state) => state, this.#bytes, scans)) ?? [];
-    this.#write(position, whole);
-  }
-
-  #continue(work: Work<void>): void {
-    clientHost(this.#ctx).after(1, () => {
-      try {
-        if (this.#pending === work && !work.next().done) return this.#continue(work);
-      } catch {
-        // The next checkpoint fails in the same way, and reports it.
-      }
-      work.return();
-      if (this.#pending === work) this.#pending = undefined;
-    });
-  }
-
-  #write(position: number, whole: WholeState | undefined): void {
+  *#keep(position: number, state: unknown, bytes: number, journal: Journal): Work<void> {
+    this.#check.mustBeStorable(state);
+    this.#hasDiffered ||= yield* this.#check.omitsPartOf(state);
+    if (!this.#hasDiffered) return;
+    // A replay has no cache of reads, and takes less time than storing the whole state for the sake of such a cache.
+    const [, whole] = (yield* this.#check.ofReplay(journal.replay(), (replayed) => replayed, bytes)) ?? [];
     if (whole === undefined) return;
-    const states = [...this.#read().slice(-1), [position, whole] as const];
+    this.#check.omitsData = true;
+    // A restart needs the last one if this checkpoint does not become durable.
+    const earlier = this.#read()
+      .filter(([at]) => at < position)
+      .filter(([at], index, { length }) => at >= journal.start || index === length - 1);
+    const data = plainToBytes({ format: FORMAT, states: [...earlier, [position, whole]] } satisfies Stored);
+    if (data.length > LARGE_VALUE_BYTES_MAX) this.#check.keepLog(state);
     try {
-      writeLargeValue(this.#store(), NAME, plainToBytes({ format: FORMAT, states } satisfies Stored));
-    } catch {
-      // The core's next write meets the same failure of the disk, and reports it.
+      writeLargeValue(this.#store(), NAME, data);
+    } catch (error) {
+      throw new PostponedSnapshot(
+        `keeps its log, because it cannot store what its snapshot omits: ${(error as Error).message} Correct snapshot and restore`,
+      );
     }
   }
 

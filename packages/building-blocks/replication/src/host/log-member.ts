@@ -177,6 +177,7 @@ function hostOf(
     restorable: {
       ...snapshots,
       current,
+      hasPeriodicCheck: () => periodic?.isDue(current().inner.inner) === true,
       *snapshot(state) {
         // A stop then saves nothing, so that no edit can make the next start prefer this snapshot to the log.
         periodic?.mustBeStorable(state.inner.inner);

@@ -23,13 +23,11 @@ interface Setup {
   onCheck(): void;
 }
 
-const ALWAYS_CHECKED_BYTES = 1 << 20;
-
 export function checkSnapshots(ctx: Context, { machine, sessions, running, host, log, onCheck }: Setup): PeriodicCheck {
   const { scans } = host;
   const current = () => running.state?.() as State;
   const member = memberMachine(machine, sessions) as ReturnType<typeof memberMachine>;
-  const periodic = new PeriodicCheck(ctx, machine, ALWAYS_CHECKED_BYTES);
+  const periodic = new PeriodicCheck(ctx, machine);
   const isNeverChecked = hooksOf(machine).afterCheckpoint !== undefined && hooksOf(machine).running === undefined;
   const first = isNeverChecked || log().snapshot || current().index > 0 ? undefined : firstStateOf(member, current());
   let needsReplay = false;
@@ -63,7 +61,8 @@ export function checkSnapshots(ctx: Context, { machine, sessions, running, host,
     needsReplay = false;
     if (host.replay?.isUnproven) return check();
     // A stop has its own check, which skips a large state.
-    if (host.isStopping && !periodic.isIncomplete && !current().wasWhole) return undefined;
+    const isChecked = host.isStopping && !host.restoreCheck?.hasSkipped;
+    if (isChecked && !periodic.isIncomplete && !current().wasWhole) return undefined;
     if (!periodic.isDue(current().inner.inner)) return undefined;
     onCheck();
     return check();
