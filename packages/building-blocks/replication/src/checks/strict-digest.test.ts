@@ -60,7 +60,8 @@ function build(graph: Graph, layers = 1): unknown {
       const object = objects[index];
       for (const [at, part] of layers > 1 ? [...parts.entries()].reverse() : parts.entries())
         if (object instanceof Set) object.add(part);
-        else if (object instanceof Map) object.set(part, part);
+        // 0 and -0 are one key, so its value must not depend on their order.
+        else if (object instanceof Map) object.set(part, part === 0 ? 0 : part);
         else object[Array.isArray(object) ? at : `key${at}`] = part;
     }
   return copies[0]?.[0];
