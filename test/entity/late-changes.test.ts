@@ -7,11 +7,13 @@ import { expect, it } from 'vitest';
 import { start } from './fixtures/kit.ts';
 
 class Tally {
-  count = 0;
+  count: unknown = 0;
 }
+let nonce = 0;
+// The encoding varies, like that of an encrypted field.
 registerClass('late-changes.Tally', Tally, {
-  encode: ({ count }) => count,
-  decode: (count: number) => Object.assign(new Tally(), { count }),
+  encode: ({ count }) => [count, ++nonce],
+  decode: ([count]: unknown[]) => Object.assign(new Tally(), { count }),
 });
 
 const init = () => ({ tree: {} as object, at: new Date(0), bytes: Uint8Array.of(1), tally: new Tally(), sent: 0 });
@@ -20,8 +22,24 @@ type State = ReturnType<typeof init>;
 let code: (state: State) => void;
 const Box = defineEntity(import.meta, 'Box', {
   init,
-  readOnly: ['get'],
-  on: { run: (state) => void code(state), count: (state) => void state.sent++, get: (state) => state },
+  readOnly: ['get', 'read'],
+  on: {
+    run: (state) => void code(state),
+    count: (state) => void state.sent++,
+    get: (state) => state,
+    read: (state) => void code(state),
+    erase(state, _none: undefined, ctx) {
+      ctx.erase();
+      code(state);
+    },
+    async *watch(state) {
+      yield code(state);
+    },
+    work(state, _none: undefined, ctx) {
+      code(state);
+      ctx.background('work', (task) => task.sleep(10).then(() => task.entity(Box, 'a').ask.count()));
+    },
+  },
 });
 
 async function setUp() {
@@ -102,7 +120,6 @@ it('freezes the state of a handler that erases', async () => {
 const UNFROZEN: [string, (state: Omit<State, 'tree' | 'sent'>) => unknown][] = [
   ['a date', ({ at }) => at.setTime(9)],
   ['binary data', ({ bytes }) => bytes.fill(9)],
-  ['an instance of a class', ({ tally }) => tally.count++],
 ];
 
 it.each(UNFROZEN)('rejects the next ask after a change of %s, and reports it', async (_what, change) => {
@@ -138,3 +155,53 @@ it.each(UNFROZEN)('lets the program change %s that it has put into the state', a
   expect(await box.ask.get()).toEqual(init());
   expect(system.logs).toMatchObject([{ level: 'warn' }]);
 });
+
+it('rejects only one ask while a timer keeps changing the state', async () => {
+  const { box, run } = await setUp();
+  const { bytes } = await run();
+  bytes.fill(8);
+  await expect(box.ask.count()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_READ_ONLY' });
+  bytes.fill(9);
+  await box.ask.count();
+  expect(await box.ask.get()).toEqual({ ...init(), sent: 1 });
+});
+
+it.each(['run', 'work'] as const)('reports no change inside an instance of a class after %s', async (kind) => {
+  const { system, box } = await setUp();
+  const prices = { tea: 1 };
+  code = (state) => {
+    state.tally.count = prices;
+    state.tree = { tally: new Tally() };
+  };
+  await box.ask[kind]();
+  prices.tea++;
+  await system.advance(1_000);
+  expect(await box.ask.get()).toMatchObject({ tally: { count: { tea: 1 } }, sent: Number(kind === 'work') });
+  expect(system.logs).toEqual([]);
+});
+
+it('freezes a sparse array without visiting its holes', async () => {
+  const { box, run } = await setUp();
+  const index = 2 ** 32 - 3;
+  const original = Object.assign([] as object[], { [index]: { a: 1 }, length: index + 2 });
+  // The first state has a copy of the array, and the others have decoded it.
+  for (const handler of [(state: State) => void (state.tree = original), undefined, undefined]) {
+    const array = (await run(handler)).tree as object[];
+    expect([array.length, Object.entries(array)]).toEqual([index + 2, [[`${index}`, { a: 1 }]]]);
+    expect([array, array[index], original].map(Object.isFrozen)).toEqual([true, true, false]);
+  }
+  expect(Object.keys((await box.ask.get()).tree)).toEqual([`${index}`]);
+});
+
+it.each(['read', 'watch', 'erase'] as const)(
+  'lets %s fill the cache of an instance, but not replace it',
+  async (kind) => {
+    const { box } = await setUp();
+    const call = (): Promise<unknown> => (kind === 'watch' ? Array.fromAsync(box.stream.watch()) : box.ask[kind]());
+    code = ({ tally }) => void (tally.count = 1);
+    await call();
+    code = (state) => void (state.tally = new Tally());
+    await expect(call()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_READ_ONLY' });
+    expect(await box.ask.get()).toEqual(init());
+  },
+);

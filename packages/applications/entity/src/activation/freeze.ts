@@ -1,6 +1,6 @@
 /** Makes a state read-only when its handler has returned, so that a change throws instead of being lost. */
 
-import { EntityAddress } from '@troupe/actors/host';
+import { isInstance } from '@troupe/protocol';
 import { entityError } from '../errors.ts';
 
 export function lateChangeError(entity = 'an entity'): Error {
@@ -22,7 +22,6 @@ const GUARD: PropertyDescriptor = { value: rejectChange };
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
-/** Instances of other classes are never frozen or inspected, because a read may fill their caches. */
 const isContainer = (prototype: unknown): boolean =>
   prototype === Object.prototype ||
   prototype === Array.prototype ||
@@ -30,8 +29,13 @@ const isContainer = (prototype: unknown): boolean =>
   prototype === Map.prototype ||
   prototype === Set.prototype;
 
-const isImmutable = (object: object): boolean =>
-  object instanceof EntityAddress || String(Reflect.get(object, Symbol.toStringTag)).startsWith('Temporal.');
+/** Any object other than a container, a date or binary data is left alone. A read may fill its cache, and its parts may belong to the program. */
+const isOpaque = (object: object): boolean =>
+  !isContainer(Object.getPrototypeOf(object)) &&
+  (isInstance(object) || !(object instanceof Date || object instanceof ArrayBuffer || ArrayBuffer.isView(object)));
+
+/** Only a dense array is visited by index, because a sparse one can have billions of holes. */
+const isDense = (object: object): object is unknown[] => Array.isArray(object) && !object.includes(undefined);
 
 /** The objects that belong to a state, each with whether `freezeState` has reached it. */
 export type OwnObjects = Map<object, boolean>;
@@ -48,7 +52,7 @@ export function objectsOf(state: unknown): OwnObjects {
 }
 
 export interface Frozen {
-  /** The objects of the state that can still be changed. */
+  /** The dates and binary data of the state that can still be changed. */
   readonly unfrozen: readonly object[];
   /** The copies that have replaced the program's objects, by their originals. */
   readonly copies: ReadonlyMap<object, object>;
@@ -57,7 +61,7 @@ export interface Frozen {
 /**
  * @param own Any other object may be a module's constant or a part of a payload, which the program can still change. The
  * state gets a copy of it.
- * @param clone Copies an object that cannot be frozen.
+ * @param clone Copies binary data.
  * @param freezesDates Freezing a date costs as much as freezing a hundred plain objects.
  */
 export function freezeState(
@@ -76,7 +80,7 @@ export function freezeState(
   };
   const adopt = (object: object): object => {
     const isReached = own.get(object);
-    if (isReached === undefined) return isImmutable(object) ? object : copies.getOrInsertComputed(object, copy);
+    if (isReached === undefined) return isOpaque(object) ? object : copies.getOrInsertComputed(object, copy);
     if (!isReached) reached.push(object);
     own.set(object, true);
     return object;
@@ -86,7 +90,7 @@ export function freezeState(
     const prototype: unknown = Object.getPrototypeOf(object);
     if (isContainer(prototype)) replaceParts(object, adopt);
     else if (!freezesDates || prototype !== Date.prototype) {
-      if (!isImmutable(object)) unfrozen.push(object);
+      if (!isOpaque(object)) unfrozen.push(object);
       continue;
     }
     if (prototype !== Object.prototype)
@@ -100,14 +104,15 @@ function shallowCopy(object: object): object | undefined {
   const prototype = Object.getPrototypeOf(object);
   if (prototype === Date.prototype) return new Date(object as Date);
   if (!isContainer(prototype)) return undefined;
-  if (Array.isArray(object)) return object.slice();
+  if (isDense(object)) return object.slice();
+  if (Array.isArray(object)) return Object.assign([], object, { length: object.length });
   if (object instanceof Map) return new Map(object);
   return object instanceof Set ? new Set(object) : Object.setPrototypeOf({ ...object }, prototype);
 }
 
 /** Calls `replace` with each object in a container. The container is changed only if a result differs. */
 function replaceParts(container: object, replace: (part: object) => object): void {
-  if (Array.isArray(container)) {
+  if (isDense(container)) {
     for (let index = 0; index < container.length; index++) replaceField(container, index, container[index], replace);
   } else if (container instanceof Map || container instanceof Set) {
     const parts = [...container.keys(), ...(container instanceof Map ? container.values() : [])];
