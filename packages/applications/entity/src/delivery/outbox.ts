@@ -261,7 +261,9 @@ export class Outbox {
     };
     this.inFlight.messages++;
     this.inFlight.bytes += message.size;
-    const request = { type, key, kind: null, payload: delivery, requestId: undefined, timeout: DELIVERY_TIMEOUT };
+    // A run or a queue whose outbox is full cannot make the save that held calls wait for.
+    const overtakes = namespaceOf(id) !== 'entity';
+    const request = { type, key, kind: null, payload: delivery, timeout: DELIVERY_TIMEOUT, overtakes };
     routerFor(kernel, type)
       .call(message.stepCall ? asStepTell(request, message, message.stepCall) : request)
       .then(

@@ -15,6 +15,9 @@ type OrderedOrigin = Origin & { readonly after?: Predecessor };
 /** The key of the `Predecessor` in the options of an ask. */
 export const AFTER: unique symbol = Symbol('after');
 
+/** Marks the options of an ask that passes the held calls to its entity. */
+export const OVERTAKES: unique symbol = Symbol('overtakes');
+
 export const originAfter = (origin: Origin | undefined, after: Predecessor): OrderedOrigin => ({
   chain: undefined,
   context: undefined,

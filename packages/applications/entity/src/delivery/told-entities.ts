@@ -3,19 +3,20 @@
  * sent to it, so the next attempt knows them all, even after a crash.
  *
  * While a save is pending, all calls of the attempt are held, so that they keep their order. They share the next save.
+ * They are dropped if the attempt is abandoned meanwhile, unless the compensations of its run wait for them.
  *
  * The stored list has the hash of each checkpoint, followed by the JSON of each `type/key` that was told after it. It is
  * split into pages, and a save rewrites only the last. The entries before the stored checkpoint no longer count.
  */
 
-import { actorError } from '@troupe/actors';
 import { clusterSupports } from '@troupe/actors/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import { Caller } from '@troupe/service-kit/internal';
 import { pack, unpack } from '../data/record.ts';
 import type { HeldCalls } from '../routing/router.ts';
 import { sleep } from '../waiting.ts';
-import type { OutputGate } from './output-gate.ts';
+import { notSent, type OutputGate } from './output-gate.ts';
+import { OVERTAKES } from './request-order.ts';
 
 /** Replaces the stored pages from the index `from` on. */
 export interface ToldPages {
@@ -26,8 +27,8 @@ export interface ToldPages {
 /** The list as its run or queue keeps it. */
 export interface ToldStore {
   readonly pages: readonly Uint8Array[];
-  /** Resolves with false if the attempt has been superseded. */
-  save(change: ToldPages): Promise<boolean>;
+  /** Resolves with false if the attempt has been superseded. @param options Those of the ask that saves the change. */
+  save(change: ToldPages, options: { readonly timeout: number }): Promise<boolean>;
 }
 
 /** `round` is that of the `TellLog`. The list of an earlier round is ignored. */
@@ -41,10 +42,10 @@ const SAVE_BYTES = 2 ** 19;
 /** The bounds on the delay before a failed save is repeated, in milliseconds. */
 const RETRY = { min: 50, max: 2_000 } as const;
 
-const isEntity = (entry: string): boolean => entry.startsWith('"');
+/** The attempt may have a held call to its own run or queue. */
+const SAVE_OPTIONS = { timeout: Infinity, [OVERTAKES]: true } as const;
 
-const superseded = (handler: string): Error =>
-  actorError('TROUPE_REVOKED', `The call was not sent, because this attempt of ${handler} was abandoned.`, { handler });
+const isEntity = (entry: string): boolean => entry.startsWith('"');
 
 export class ToldEntities implements HeldCalls {
   /** Present while calls are held. Never rejects. */
@@ -140,14 +141,22 @@ export class ToldEntities implements HeldCalls {
   }
 
   private async saveAndRelease(): Promise<void> {
-    const { held } = this;
+    const { held, gate } = this;
+    // The calls of other code must not wait behind calls that will be dropped.
+    const dropIfLate = (): void => {
+      this.error ??= gate.lateError();
+      if (this.error !== undefined) for (const release of held.splice(0)) release(this.error);
+    };
+    const stopListening = gate.onAbandoned(dropIfLate);
+    dropIfLate();
     do {
       const count = held.length;
-      if (this.hasUnsaved && this.error === undefined) await this.save().catch((error) => (this.error = error));
+      if (this.hasUnsaved && this.error === undefined) await this.save().catch((error) => (this.error ??= error));
       for (const release of held.splice(0, count)) release(this.error);
     } while (held.length > 0);
+    stopListening();
     this.released = undefined;
-    if (this.error === undefined) this.gate.held = undefined;
+    if (this.error === undefined) gate.held = undefined;
   }
 
   private async save(): Promise<void> {
@@ -163,7 +172,7 @@ export class ToldEntities implements HeldCalls {
         pages.push(page);
         bytes += page.length;
       }
-      if (!(await this.write({ from, pages }))) throw superseded(this.gate.label);
+      if (!(await this.write({ from, pages }))) throw notSent(this.gate.label);
       this.stored = Math.min(next, end);
     }
   }
@@ -172,7 +181,7 @@ export class ToldEntities implements HeldCalls {
     const { gate } = this;
     for (let delay: number = RETRY.min; ; delay = nextPause(RETRY, delay)) {
       try {
-        return await this.store.save(change);
+        return await this.store.save(change, SAVE_OPTIONS);
       } catch (err) {
         if (gate.isAbandoned) throw err;
         if (delay === RETRY.min) gate.activation.log.warn({ err }, 'tells wait until their receivers can be recorded');

@@ -21,10 +21,12 @@ export function watchAborted(
 ): void {
   if (!attempt?.mayRunFor) return;
   aborted.add(attempt);
+  attempt.isAwaited = true;
   ctx.background(BACKGROUND, async (task) => {
     for (const each of aborted) {
       while (each.mayRunFor > 0) await Promise.race([each.ended, task.sleep(Math.min(each.mayRunFor, CHECK_PERIOD))]);
       aborted.delete(each);
+      each.isAwaited = false;
     }
     await runRef(kernel, definition.name, task.key).ask.wake(undefined, { timeout: Infinity });
   });
