@@ -45,6 +45,23 @@ describe.each(['raft', 'paxos', 'pbft'])('a machine on %s', { timeout: 60_000 },
     expect(JSON.parse(health)).toMatchObject({ isHealthy: true });
   });
 
+  it('keeps its log and degrades health, if restore cannot read the snapshot', async () => {
+    const cutShort: Program = { ...users, snapshot: (state) => Buffer.from(JSON.stringify(state)).subarray(0, 22) };
+    const { answer, health } = await crash(`a machine on ${protocol}`, cutShort, [0, 2 * INTERVAL]);
+    expect(answer).toEqual([2 * INTERVAL, 1, null]);
+    expect(health).toContain('restore threw');
+  });
+
+  it('checks later snapshots after restore has thrown once', async () => {
+    const restore = (data: Uint8Array) => {
+      const state = users.restore?.(data) as Any;
+      if (state.count > 0 && state.count <= INTERVAL + 2) throw new Error('too early');
+      return state;
+    };
+    const { answer } = await crash(`a machine on ${protocol}`, { ...users, restore }, [2 * INTERVAL, 2 * INTERVAL]);
+    expect(answer).toEqual([4 * INTERVAL, 1, null]);
+  });
+
   it('reports nothing for a complete snapshot', async () => {
     const complete = { ...users, snapshot: (state: Any) => users.snapshot?.({ ...state, banned: [...state.banned] }) };
     const { answer, log } = await crash(engine, complete as Program, [0, 3 * INTERVAL]);

@@ -1,40 +1,60 @@
 /** Reads the private fields of instances, which only Node's inspector can. */
 import type { Runtime, Session } from 'node:inspector';
 
-/** Each instance takes a fraction of a millisecond, so further ones of its class are not read. */
-const INSTANCES_MAX = 2_000;
+/** A request takes a fraction of a millisecond, so a comparison reads no further instances after this many. */
+const REQUESTS_MAX = 500;
 const GROUP = 'troupe';
 const SLOT = 'troupe.privateFields';
+const SLOT_SOURCE = `globalThis[Symbol.for('${SLOT}')]`;
 
 interface Slot {
   instance?: object;
+  instances?: readonly object[];
   values?: unknown[];
 }
 
 /** One comparison's access to private fields. Dispose of it afterwards. */
 export class PrivateFields implements Disposable {
-  /** By prototype. A class without private fields has no instances left. */
-  readonly #left = new Map<unknown, number>();
+  /** By prototype. */
+  readonly #names = new Map<unknown, readonly string[] | undefined>();
   readonly #slot: Slot = {};
+  #requestsLeft = REQUESTS_MAX;
   #connection: { readonly session: Session; readonly slot: string } | null | undefined;
 
   /**
-   * Returns each private field's name and its values in two instances of one class, or undefined if they are native
-   * objects. That is also so in a runtime or under permissions without the inspector.
+   * Returns the names of the private fields of an instance's class, or undefined for a native object. That is also so in
+   * a runtime or under permissions without the inspector.
    */
-  pairsOf(one: object, other: object): (readonly [name: string, one: unknown, other: unknown])[] | undefined {
-    const prototype: unknown = Object.getPrototypeOf(one);
-    const left = this.#left.get(prototype) ?? INSTANCES_MAX;
-    if (left <= 0) return left === 0 ? [] : undefined;
-    try {
-      const [first, second] = [this.#read(one), this.#read(other)];
-      const isOpaque = first.length === 0 && isNative(prototype);
-      this.#left.set(prototype, isOpaque ? -1 : first.length === 0 ? 0 : left - 1);
-      return isOpaque ? undefined : first.map(([name, value], at) => [name, value, second[at]?.[1]]);
-    } catch {
-      this.#left.set(prototype, -1);
-      return undefined;
+  namesOf(instance: object): readonly string[] | undefined {
+    return this.#names.getOrInsertComputed(Object.getPrototypeOf(instance), (prototype) => {
+      try {
+        const names = this.#read(instance).map(([name]) => name);
+        return names.length === 0 && isNative(prototype) ? undefined : names;
+      } catch {
+        return undefined;
+      }
+    });
+  }
+
+  /** Returns the fields of each instance of one class in turn. The list ends early if the requests are used up. */
+  valuesOf(instances: readonly object[], names: readonly string[]): readonly unknown[] {
+    const values: unknown[] = [];
+    const length = instances.length * names.length;
+    // A REPL's script may name any private field, but only outside blocks and functions.
+    const next = `${SLOT_SOURCE}.instances[${SLOT_SOURCE}.values.length / ${names.length}]`;
+    const fields = names.map((name) => `${next}.${name}`).join();
+    const expression = `while (${SLOT_SOURCE}.values.length < ${length}) ${SLOT_SOURCE}.values.push(${fields});`;
+    const { session } = this.#connect();
+    for (; values.length < length && this.#requestsLeft > 0; this.#requestsLeft--) {
+      Object.assign(this.#slot, { instances, values });
+      // The script runs immediately, although its reply comes later.
+      this.#withGlobalSlot(() => session.post('Runtime.evaluate', { expression, replMode: true }));
+      if (values.length === length) continue;
+      // It stops at an instance that lacks a field, or whose class and base class declare the same name.
+      const read = this.#read(instances[values.length / names.length] as object);
+      values.push(...names.map((_, at) => read[at]?.[1]));
     }
+    return values;
   }
 
   [Symbol.dispose](): void {
@@ -66,18 +86,23 @@ export class PrivateFields implements Disposable {
     return fields.map(({ name }, at) => [name, this.#slot.values?.[at]]);
   }
 
-  /** The inspector can only name an object that an expression reaches, so the slot is a global for a moment. */
   #connect(): { readonly session: Session; readonly slot: string } {
     if (this.#connection === null) throw new Error('The inspector is not available.');
     if (this.#connection !== undefined) return this.#connection;
     this.#connection = null;
     const session = new (process.getBuiltinModule('node:inspector').Session)();
     session.connect();
+    const { result } = this.#withGlobalSlot(() =>
+      post<Runtime.EvaluateReturnType>(session, 'Runtime.evaluate', { expression: SLOT_SOURCE }),
+    );
+    return (this.#connection = { session, slot: result.objectId as string });
+  }
+
+  /** The inspector can only name an object that an expression reaches, so the slot is a global for a moment. */
+  #withGlobalSlot<Result>(evaluate: () => Result): Result {
     Reflect.set(globalThis, Symbol.for(SLOT), this.#slot);
     try {
-      const expression = `globalThis[Symbol.for('${SLOT}')]`;
-      const { result } = post<Runtime.EvaluateReturnType>(session, 'Runtime.evaluate', { expression });
-      return (this.#connection = { session, slot: result.objectId as string });
+      return evaluate();
     } finally {
       Reflect.deleteProperty(globalThis, Symbol.for(SLOT));
     }
