@@ -9,12 +9,15 @@ import { start } from './fixtures/kit.ts';
 class Tally {
   count: unknown = 0;
 }
-let nonce = 0;
-// The encoding varies, like that of an encrypted field.
 registerClass('late-changes.Tally', Tally, {
-  encode: ({ count }) => [count, ++nonce],
+  encode: ({ count }) => [count],
   decode: ([count]: unknown[]) => Object.assign(new Tally(), { count }),
 });
+
+class Sealed {}
+let nonce = 0;
+// The encoding varies, like that of an encrypted field.
+registerClass('late-changes.Sealed', Sealed, { encode: () => ++nonce, decode: () => new Sealed() });
 
 const init = () => ({ tree: {} as object, at: new Date(0), bytes: Uint8Array.of(1), tally: new Tally(), sent: 0 });
 type State = ReturnType<typeof init>;
@@ -36,8 +39,10 @@ const Box = defineEntity(import.meta, 'Box', {
       yield code(state);
     },
     work(state, _none: undefined, ctx) {
-      code(state);
-      ctx.background('work', (task) => task.sleep(10).then(() => task.entity(Box, 'a').ask.count()));
+      ctx.background('work', async (task) => {
+        state.tally.count = 1;
+        await task.entity(Box, 'a').ask.count();
+      });
     },
   },
 });
@@ -166,18 +171,19 @@ it('rejects only one ask while a timer keeps changing the state', async () => {
   expect(await box.ask.get()).toEqual({ ...init(), sent: 1 });
 });
 
-it.each(['run', 'work'] as const)('reports no change inside an instance of a class after %s', async (kind) => {
-  const { system, box } = await setUp();
+it('rejects no ask because of an instance of a class', async () => {
+  const { system, box, run } = await setUp();
   const prices = { tea: 1 };
-  code = (state) => {
+  await run((state) => {
     state.tally.count = prices;
-    state.tree = { tally: new Tally() };
-  };
-  await box.ask[kind]();
+    state.tree = { sealed: new Sealed() };
+  });
   prices.tea++;
-  await system.advance(1_000);
-  expect(await box.ask.get()).toMatchObject({ tally: { count: { tea: 1 } }, sent: Number(kind === 'work') });
-  expect(system.logs).toEqual([]);
+  for (let left = 3; left > 0; left--) {
+    await system.advance(1_000);
+    await box.ask.count();
+  }
+  expect(await run()).toMatchObject({ tally: { count: { tea: 1 } }, sent: 3 });
 });
 
 it('freezes a sparse array without visiting its holes', async () => {
@@ -193,15 +199,18 @@ it('freezes a sparse array without visiting its holes', async () => {
   expect(Object.keys((await box.ask.get()).tree)).toEqual([`${index}`]);
 });
 
-it.each(['read', 'watch', 'erase'] as const)(
-  'lets %s fill the cache of an instance, but not replace it',
-  async (kind) => {
-    const { box } = await setUp();
-    const call = (): Promise<unknown> => (kind === 'watch' ? Array.fromAsync(box.stream.watch()) : box.ask[kind]());
-    code = ({ tally }) => void (tally.count = 1);
-    await call();
-    code = (state) => void (state.tally = new Tally());
-    await expect(call()).rejects.toMatchObject({ code: 'TROUPE_ENTITY_READ_ONLY' });
-    expect(await box.ask.get()).toEqual(init());
-  },
-);
+it.each(['read', 'watch', 'erase'] as const)('rejects a change inside an instance of a class in %s', async (kind) => {
+  const { box } = await setUp();
+  code = ({ tally }) => void (tally.count = 1);
+  const call = kind === 'watch' ? Array.fromAsync(box.stream.watch()) : box.ask[kind]();
+  await expect(call).rejects.toMatchObject({ code: 'TROUPE_ENTITY_READ_ONLY' });
+  expect(await box.ask.get()).toEqual(init());
+});
+
+it('rejects the next call of background work that has changed an instance of a class', async () => {
+  const { system, box } = await setUp();
+  await box.ask.work();
+  await system.advance(1_000);
+  expect(await box.ask.get()).toEqual(init());
+  expect(JSON.stringify(system.logs)).toContain('TROUPE_ENTITY_READ_ONLY');
+});

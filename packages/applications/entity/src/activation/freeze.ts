@@ -52,7 +52,7 @@ export function objectsOf(state: unknown): OwnObjects {
 }
 
 export interface Frozen {
-  /** The dates and binary data of the state that can still be changed. */
+  /** The objects of the state that must be compared to notice a change. */
   readonly unfrozen: readonly object[];
   /** The copies that have replaced the program's objects, by their originals. */
   readonly copies: ReadonlyMap<object, object>;
@@ -62,13 +62,14 @@ export interface Frozen {
  * @param own Any other object may be a module's constant or a part of a payload, which the program can still change. The
  * state gets a copy of it.
  * @param clone Copies binary data.
- * @param freezesDates Freezing a date costs as much as freezing a hundred plain objects.
+ * @param hasWork Whether background work gets the state. Dates are then frozen, which costs as much as a hundred plain
+ * objects each, and instances of classes are listed too.
  */
 export function freezeState(
   state: unknown,
   own: OwnObjects,
   clone: (object: object) => object,
-  freezesDates: boolean,
+  hasWork: boolean,
 ): Frozen {
   const copies = new Map<object, object>();
   const unfrozen: object[] = [];
@@ -89,8 +90,8 @@ export function freezeState(
   for (const object of reached) {
     const prototype: unknown = Object.getPrototypeOf(object);
     if (isContainer(prototype)) replaceParts(object, adopt);
-    else if (!freezesDates || prototype !== Date.prototype) {
-      if (!isOpaque(object)) unfrozen.push(object);
+    else if (!hasWork || prototype !== Date.prototype) {
+      if (hasWork || !isOpaque(object)) unfrozen.push(object);
       continue;
     }
     if (prototype !== Object.prototype)

@@ -10,7 +10,7 @@ import { moved, nameOf } from '../errors.ts';
 import type { Origin } from '../routing/protocol.ts';
 import type { Activation } from './activation.ts';
 import { CallContext } from './call-context.ts';
-import { watchCopy } from './working-state.ts';
+import { reportChange } from './working-state.ts';
 
 /** The most pieces of background work of one entity, including those that were cancelled and have not finished. */
 const TASKS_MAX = 1_000;
@@ -170,9 +170,8 @@ export class LiveParts {
       const bytes = activation.contents.savedState;
       const run = async (): Promise<void> => {
         const state = activation.decode(bytes, gate);
-        const reportChange = watchCopy(activation, state, bytes, 'the passivated hook');
         await passivated(state, reason, new CallContext(gate, 'background'));
-        reportChange();
+        reportChange(activation, state, bytes, 'the passivated hook');
       };
       await limit(
         gate

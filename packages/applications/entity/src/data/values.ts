@@ -4,7 +4,6 @@ import * as util from 'node:util';
 import { optionInvalid } from '@troupe/actors';
 import { EntityAddress } from '@troupe/actors/host';
 import { Decoder, Encoder, type ReferenceHook, valueInspector } from '@troupe/codec';
-import { isInstance } from '@troupe/protocol';
 import { entityError } from '../errors.ts';
 
 /** The most bytes in a state with its reminders, and in any other value. */
@@ -25,15 +24,6 @@ const references: ReferenceHook = {
   },
   decode: (data) => (resolver as RefResolver)(...(data as [string, string])),
 };
-const serials = new WeakMap<object, number>();
-let lastSerial = 0;
-/** Also identifies instances of registered classes, without calling their `encode` functions. */
-const identities: ReferenceHook = {
-  ...references,
-  is: (value) => references.is(value) || isInstance(value),
-  encode: (value) =>
-    references.is(value) ? references.encode(value) : serials.getOrInsertComputed(value, () => ++lastSerial),
-};
 const inspector = valueInspector(util);
 const encoders = new Map<string, Encoder>();
 const decoder = new Decoder({ references });
@@ -41,7 +31,7 @@ let buffer: Uint8Array | undefined;
 
 /** @param root Names the value in errors. @throws TROUPE_VALUE_REFUSED, TROUPE_ENTITY_TOO_LARGE */
 export function encodeValue(
-  root: 'state' | 'payload' | 'reply' | 'item' | 'event' | 'view' | 'fingerprint',
+  root: 'state' | 'payload' | 'reply' | 'item' | 'event' | 'view',
   value: unknown,
   bytesMax: number = VALUE_BYTES_MAX,
 ): Uint8Array {
@@ -76,18 +66,6 @@ export function encodeState(
   }
 }
 
-/**
- * Returns bytes that change when a value does, or no bytes if it cannot be encoded. An instance of a registered class
- * counts only by its identity, because its encoding may vary without a change, for example with a random nonce.
- */
-export function fingerprint(value: unknown): Uint8Array {
-  try {
-    return encodeValue('fingerprint', value, 2 * VALUE_BYTES_MAX);
-  } catch {
-    return new Uint8Array(0);
-  }
-}
-
 /** Decodes a stored value. `resolve` recreates the refs in it. */
 export function decodeValue(bytes: Uint8Array, resolve: RefResolver): unknown {
   resolver = resolve;
@@ -108,7 +86,7 @@ export function tooLarge(what: string, bytesMax: number): Error {
 }
 
 function newEncoder(root: string): Encoder {
-  const encoder = new Encoder({ inspector, references: root === 'fingerprint' ? identities : references, root });
+  const encoder = new Encoder({ inspector, references, root });
   // A full log makes the encoder write every object with its keys. Equal states then always have equal bytes.
   encoder.logTo({ append: () => false, rewind: () => {} });
   encoders.set(root, encoder);
