@@ -160,6 +160,48 @@ it('pbft keeps its log if the whole state exceeds what its store can hold', { ti
   expect(health).toContain(`${KEEPS_LOG} state.banned`);
 });
 
+describe.each(['raft', 'paxos', 'pbft'])('a state with a closure on %s', { timeout: 60_000 }, (protocol) => {
+  const engine = `a machine on ${protocol}`;
+
+  it('keeps an omitted field that is filled after a snapshot has passed its check', async () => {
+    const program: Program = {
+      ...users,
+      create: () => ({ ...users.create(), format: () => '' }),
+      restore: (data) => ({ ...users.restore?.(data), format: () => '' }),
+    };
+    const { answer, health } = await crash(engine, program, [2 * INTERVAL, 2 * INTERVAL]);
+    expect(answer).toEqual([4 * INTERVAL, 1, null]);
+    expect(health).toContain(`${KEEPS_LOG} state.banned`);
+  });
+
+  it('is not restored again while its visible part stays the same', async () => {
+    const counterAt = (count: number) => ({ add: (amount: number) => (count += amount) });
+    let restores = 0;
+    const program: Program = {
+      create: () => counterAt(0),
+      apply: (state, amount) => state.add(amount),
+      query: (state) => state.add(0),
+      snapshot: (state) => Buffer.from(`${state.add(0)}`),
+      restore(data) {
+        restores++;
+        return counterAt(Number(Buffer.from(data).toString()));
+      },
+    };
+    const counts: number[] = [];
+    await simulateProcesses({ processes: { host: mainOf(engine, program) } }, async (world) => {
+      await world.whenUp('host');
+      for (const _ of [1, 2]) {
+        await world.call('host', async ({ write }) => {
+          for (let left = 4 * INTERVAL; left > 0; left--) await write(1);
+        });
+        counts.push(restores);
+      }
+    });
+    expect(counts[0]).toBeGreaterThan(0);
+    expect(counts[1]).toBe(counts[0]);
+  });
+});
+
 describe('a machine with private fields', () => {
   class Users {
     count = 0;

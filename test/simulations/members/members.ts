@@ -157,6 +157,7 @@ function membersOn(name: string, engines: readonly Engine[]): MembersSimulation 
   const conditions = engines.includes('pbft') ? [...CONDITIONS, 'a replica is Byzantine'] : CONDITIONS;
   return {
     name,
+    variesThresholds: true,
     observed: (choose) => new Run(engines[choose('engine', engines.length)] as Engine, choose),
     processes: Object.fromEntries([...FOUNDERS, ...NEWCOMERS, HOST].map((process) => [process, main])),
     shape: ({ processes }) => processes,

@@ -52,3 +52,31 @@ it('compares a private name that a class and its base class both declare', () =>
 it('finds an instance that was restored without its constructor', () => {
   expect(detailOf(new Box(1), Object.create(Box.prototype))).toContain('state.#content');
 });
+
+it('reads to the end of a long chain', () => {
+  const chain = (last: number) => Array.from({ length: 20_000 }).reduce((next) => new Box(next), last);
+  expect(detailOf(chain(1), chain(1))).toBeUndefined();
+  expect(detailOf(chain(1), chain(2))).toMatch(/#content is restored with another value/);
+});
+
+it.each([0, 999])('finds a shadowed field that differs in instance %i of 1,000', (odd) => {
+  const boxes = (content: number) =>
+    Array.from({ length: 1_000 }, (_, at) => [new Box(at), new Shadowing(at === odd ? content : 0)]);
+  expect(detailOf(boxes(1), boxes(1))).toBeUndefined();
+  expect(detailOf(boxes(1), boxes(2))).toContain(`state.${odd}.1.#content`);
+});
+
+it('reads the private fields of a class that extends Map', () => {
+  class Counted extends Map {
+    readonly #writes: number;
+    constructor(writes: number) {
+      super();
+      this.#writes = writes;
+    }
+    get writes(): number {
+      return this.#writes;
+    }
+  }
+  expect(detailOf(new Counted(1), new Counted(1))).toBeUndefined();
+  expect(detailOf(new Counted(1), new Counted(2))).toContain('state.#writes');
+});

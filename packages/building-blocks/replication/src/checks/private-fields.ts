@@ -1,32 +1,41 @@
 /** Reads the private fields of instances, which only Node's inspector can. */
 import type { Runtime, Session } from 'node:inspector';
+import { isInstance } from '@troupe/protocol';
+import { isRecord } from '@troupe/protocol/internal';
+import type { Work } from './fallback.ts';
 
-/** A request takes a fraction of a millisecond, so a comparison reads no further instances after this many. */
-const REQUESTS_MAX = 500;
 const GROUP = 'troupe';
 const SLOT = 'troupe.privateFields';
 const SLOT_SOURCE = `globalThis[Symbol.for('${SLOT}')]`;
 
+/** What the inspector's scripts can reach. */
 interface Slot {
   instance?: object;
-  instances?: readonly object[];
   values?: unknown[];
+  /** The index of the instance's names in `#lists`. It is undefined unless the work waits for the values. */
+  list?: number | undefined;
+  /** Continues the work, and returns whether it waits for further values. */
+  resume?(values: unknown[]): boolean;
 }
 
 /** One comparison's access to private fields. Dispose of it afterwards. */
 export class PrivateFields implements Disposable {
   /** By prototype. */
   readonly #names = new Map<unknown, readonly string[] | undefined>();
+  /** The names of each class whose values have been requested, and their indexes. */
+  readonly #lists = new Map<readonly string[], number>();
   readonly #slot: Slot = {};
-  #requestsLeft = REQUESTS_MAX;
   #connection: { readonly session: Session; readonly slot: string } | null | undefined;
 
   /**
-   * Returns the names of the private fields of an instance's class, or undefined for a native object. That is also so in
-   * a runtime or under permissions without the inspector.
+   * Returns the names of the private fields of an instance of an unregistered class. It returns undefined for any other value,
+   * for a native object without such fields, and in a runtime or under permissions without the inspector.
    */
-  namesOf(instance: object): readonly string[] | undefined {
+  namesOf(instance: unknown): readonly string[] | undefined {
+    if (typeof instance !== 'object' || instance === null || isRecord(instance) || isInstance(instance))
+      return undefined;
     return this.#names.getOrInsertComputed(Object.getPrototypeOf(instance), (prototype) => {
+      if (ArrayBuffer.isView(instance) || (isBuiltInClass(prototype) && isNative(prototype))) return undefined;
       try {
         const names = this.#read(instance).map(([name]) => name);
         return names.length === 0 && isNative(prototype) ? undefined : names;
@@ -36,29 +45,58 @@ export class PrivateFields implements Disposable {
     });
   }
 
-  /** Returns the fields of each instance of one class in turn. The list ends early if the requests are used up. */
-  valuesOf(instances: readonly object[], names: readonly string[]): readonly unknown[] {
-    const values: unknown[] = [];
-    const length = instances.length * names.length;
-    // A REPL's script may name any private field, but only outside blocks and functions.
-    const next = `${SLOT_SOURCE}.instances[${SLOT_SOURCE}.values.length / ${names.length}]`;
-    const fields = names.map((name) => `${next}.${name}`).join();
-    const expression = `while (${SLOT_SOURCE}.values.length < ${length}) ${SLOT_SOURCE}.values.push(${fields});`;
-    const { session } = this.#connect();
-    for (; values.length < length && this.#requestsLeft > 0; this.#requestsLeft--) {
-      Object.assign(this.#slot, { instances, values });
-      // The script runs immediately, although its reply comes later.
-      this.#withGlobalSlot(() => session.post('Runtime.evaluate', { expression, replMode: true }));
-      if (values.length === length) continue;
-      // It stops at an instance that lacks a field, or whose class and base class declare the same name.
-      const read = this.#read(instances[values.length / names.length] as object);
-      values.push(...names.map((_, at) => read[at]?.[1]));
+  /** Only work that `serve` runs may call it. @param names the result of `namesOf` */
+  *valuesOf(instance: object, names: readonly string[]): Work<readonly unknown[]> {
+    if (names.length === 0) return [];
+    this.#slot.instance = instance;
+    this.#slot.list = this.#lists.getOrInsert(names, this.#lists.size);
+    yield;
+    return this.#slot.values as unknown[];
+  }
+
+  /**
+   * Runs work that calls `valuesOf`. A request to the inspector takes a fraction of a millisecond, so one script supplies all
+   * values until the work pauses.
+   */
+  *serve<T>(work: Work<T>): Work<T> {
+    const slot = this.#slot;
+    let step = work.next();
+    let failure: { readonly error: unknown } | undefined;
+    const resume = (values: unknown[]): boolean => {
+      slot.values = values;
+      slot.list = undefined;
+      try {
+        step = work.next();
+      } catch (error) {
+        failure = { error };
+      }
+      return slot.list !== undefined;
+    };
+    slot.resume = resume;
+    for (; !step.done; yield) {
+      if (slot.list === undefined) step = work.next();
+      if (slot.list !== undefined) this.#supply();
+      // The script stops at a new class, at an instance that lacks a field, and at a name that a base class also declares.
+      if (slot.list !== undefined) resume(this.#read(slot.instance as object).map(([, value]) => value));
+      if (failure !== undefined) throw failure.error;
     }
-    return values;
+    return step.value;
   }
 
   [Symbol.dispose](): void {
     this.#connection?.session.disconnect();
+  }
+
+  #supply(): void {
+    // A REPL's script may name any private field, but only outside blocks and functions.
+    const cases = [...this.#lists].map(
+      ([names, list]) =>
+        `${SLOT_SOURCE}.list === ${list} ? [${names.map((name) => `${SLOT_SOURCE}.instance.${name}`)}] : `,
+    );
+    const expression = `while (${SLOT_SOURCE}.list < ${cases.length} && ${SLOT_SOURCE}.resume(${cases.join('')}[]));`;
+    const { session } = this.#connect();
+    // The script runs immediately, although its reply comes later.
+    this.#withGlobalSlot(() => session.post('Runtime.evaluate', { expression, replMode: true }));
   }
 
   #read(instance: object): (readonly [string, unknown])[] {
@@ -113,8 +151,11 @@ export class PrivateFields implements Disposable {
 function isNative(prototype: unknown): boolean {
   const parent: unknown = prototype && Object.getPrototypeOf(prototype);
   if (parent === null || prototype === WeakMap.prototype || prototype === WeakSet.prototype) return false;
-  return /\[native code\]\s*}$/.test(`${(prototype as object).constructor}`) || isNative(parent);
+  return isBuiltInClass(prototype) || isNative(parent);
 }
+
+const isBuiltInClass = (prototype: unknown): boolean =>
+  /\[native code\]\s*}$/.test(`${(prototype as object).constructor}`);
 
 /** A session with its own thread answers synchronously. */
 function post<Result>(session: Session, method: string, parameters: object): Result {
