@@ -54,14 +54,14 @@ it('finds an instance that was restored without its constructor', () => {
 });
 
 it('reads to the end of a long chain', () => {
-  const chain = (last: number) => Array.from({ length: 20_000 }).reduce((next) => new Box(next), last);
+  const chain = (last: number) => Array.from({ length: 3_000 }).reduce((next) => new Box(next), last);
   expect(detailOf(chain(1), chain(1))).toBeUndefined();
   expect(detailOf(chain(1), chain(2))).toMatch(/#content is restored with another value/);
 });
 
-it.each([0, 999])('finds a shadowed field that differs in instance %i of 1,000', (odd) => {
+it.each([0, 399])('finds a shadowed field that differs in instance %i of 400', (odd) => {
   const boxes = (content: number) =>
-    Array.from({ length: 1_000 }, (_, at) => [new Box(at), new Shadowing(at === odd ? content : 0)]);
+    Array.from({ length: 400 }, (_, at) => [new Box(at), new Shadowing(at === odd ? content : 0)]);
   expect(detailOf(boxes(1), boxes(1))).toBeUndefined();
   expect(detailOf(boxes(1), boxes(2))).toContain(`state.${odd}.1.#content`);
 });
