@@ -202,6 +202,28 @@ describe.each(['raft', 'paxos', 'pbft'])('a state with a closure on %s', { timeo
   });
 });
 
+it.each(['raft', 'paxos', 'pbft'])(
+  '%s replaces its log once the machine promises complete snapshots',
+  async (protocol) => {
+    const engine = `a machine on ${protocol}`;
+    const program = inClass(users);
+    await simulateProcesses({ processes: { host: mainOf(engine, program) } }, async (world) => {
+      const isHealthyAfter = (amounts: number[]) =>
+        world.call('host', async ({ write, system }) => {
+          for (const amount of amounts) await write(amount);
+          return (await system.health()).isHealthy;
+        });
+      await world.whenUp('host');
+      expect(await isHealthyAfter([BANNED, ...Array(2 * INTERVAL).fill(1)])).toBe(false);
+      await world.stop('host');
+      await world.upgrade('host', mainOf(engine, { ...program, hasCompleteSnapshots: true } as Program));
+      expect(await isHealthyAfter(Array(8 * INTERVAL).fill(1))).toBe(true);
+      expect(await world.call('host', ({ read }) => read(0))).toEqual([10 * INTERVAL, 1, null]);
+    });
+  },
+  60_000,
+);
+
 describe('a machine with private fields', () => {
   class Users {
     count = 0;

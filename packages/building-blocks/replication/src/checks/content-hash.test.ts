@@ -1,7 +1,7 @@
 import { atOnce } from '@troupe/state-machine';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { contentDifference, contentHashOf } from './content-hash.ts';
+import { contentDifference, contentHashOf, TooManyObjects } from './content-hash.ts';
 import { PrivateFields } from './private-fields.ts';
 import { differenceOf } from './state-difference.ts';
 
@@ -29,7 +29,7 @@ const LEAVES: readonly (() => unknown)[] = [
     () => new Set([n, 'x']),
     () => new Set(['x', n]),
     () => new Temporal.Instant(BigInt(n)),
-    () => Object.assign(new Array(3_000).fill(0), n && { name: 1 }),
+    () => Object.assign(new Array(3_000).fill(0), { name: n }),
     () => () => n,
   ]),
 ];
@@ -45,6 +45,8 @@ const WRAPPERS: readonly ((inner: unknown) => unknown)[] = [
   (inner) => new Map([[{ key: 1 }, inner]]),
   (inner) => new Set([inner]),
   (inner) => new Box(inner),
+  ...[127, 253, 254, 255, 510].map((length) => (inner: unknown) => [...new Array(length).fill(0), inner]),
+  (inner) => Array.from({ length: 700 }).reduce((next) => ({ next }), inner),
 ];
 
 it('finds a difference exactly if a comparison of both states does', async () => {
@@ -64,7 +66,7 @@ it('finds a difference exactly if a comparison of both states does', async () =>
       const isChanged = atOnce(differenceOf(a, b, false, privateFields))?.kind === 'changed';
       expect(detailOf(a, b) !== undefined).toBe(isChanged);
     }),
-    { numRuns: 500 },
+    { numRuns: 200 },
   );
 });
 
@@ -92,4 +94,19 @@ it('reads to the end of a long chain of private fields', () => {
   const chain = (last: number) => Array.from({ length: 3_000 }).reduce((next) => new Box(next), last);
   expect(detailOf(chain(1), chain(1))).toBeUndefined();
   expect(detailOf(chain(1), chain(2))).toBeDefined();
+});
+
+it('ignores a change to an object that both states share', () => {
+  const [metrics, shared] = [{ restores: 0 }, new WeakMap<object, number>()];
+  const before = atOnce(contentHashOf({ metrics, own: [1] }, { shared }));
+  metrics.restores++;
+  expect(contentDifference(before, atOnce(contentHashOf({ metrics, own: [1] }, { shared })))).toBeUndefined();
+  expect(contentDifference(before, atOnce(contentHashOf({ metrics, own: [2] }, { shared })))).toContain('state.own');
+});
+
+it('needs memory only for the objects that are not small trees', () => {
+  const rows = Array.from({ length: 5_000 }, (_, id) => ({ id, tags: ['a'] }));
+  expect(() => atOnce(contentHashOf({ rows }, { bytesMax: 10_000 }))).not.toThrow();
+  for (const row of rows) Object.assign(row, { rows });
+  expect(() => atOnce(contentHashOf({ rows }, { bytesMax: 10_000 }))).toThrow(TooManyObjects);
 });

@@ -6,15 +6,15 @@
 import type { Context } from '@troupe/actors';
 import { bytesOf, hooksOf } from '@troupe/state-machine/internal';
 import type { AnyMachine } from './check-messages.ts';
-import { type ContentHash, contentDifference, contentHashOf } from './content-hash.ts';
+import { type ContentHash, contentDifference, contentHashOf, TooManyObjects } from './content-hash.ts';
 import type { Work } from './fallback.ts';
-import { CORRECTION, LostState, PostponedSnapshot, restoreOrPostpone } from './snapshot-errors.ts';
+import { CORRECTION, LostState, PostponedSnapshot, restoreOrPostpone, UNCHECKED } from './snapshot-errors.ts';
 
 /** @internal The member's only reference to its state, which includes the version. */
 export interface StateSlot {
   readonly holder: object;
   readonly key: string;
-  /** Is told when the state is released, and when it is back. Any other work on the state should wait meanwhile. */
+  /** Called when the state is released, and when it is back. Any other work on the state should wait meanwhile. */
   onAbsent(isAbsent: boolean): void;
   /**
    * Returns the work that gives a new state, which has run the same commands and no reads. That work no longer needs the log.
@@ -84,6 +84,7 @@ class Check {
   readonly #key: string;
   /** One for each round. The core may drop its log while the check runs. */
   readonly #replays: Work<unknown>[];
+  readonly #shared = new WeakMap<object, number>();
   #state: unknown;
 
   constructor(ctx: Context, wrapper: AnyMachine, slot: StateSlot) {
@@ -138,12 +139,21 @@ class Check {
   }
 
   *#serialize(): Work<readonly [Uint8Array, ContentHash]> {
-    return [yield* bytesOf(this.machine, this.#state), yield* contentHashOf(this.#state)];
+    const bytes = yield* bytesOf(this.machine, this.#state);
+    const bytesMax = this.#ctx.cell.kernel.host.collectGarbage?.() ?? Infinity;
+    try {
+      return [bytes, yield* contentHashOf(this.#state, { bytesMax, shared: this.#shared })];
+    } catch (error) {
+      if (!(error instanceof TooManyObjects)) throw error;
+      throw new PostponedSnapshot(
+        `keeps its log, because it lacks the memory to check its snapshot. Raise its memory limit. ${UNCHECKED}`,
+      );
+    }
   }
 
   *#restoreAndHash(bytes: Uint8Array): Work<ContentHash> {
     this.#state = yield* restoreOrPostpone(this.machine, bytes);
-    return yield* contentHashOf(this.#state);
+    return yield* contentHashOf(this.#state, { shared: this.#shared });
   }
 
   *rebuild(): Work<void> {

@@ -3,8 +3,8 @@ import { restoreInTurns } from '@troupe/state-machine';
 import type { AnyMachine } from './check-messages.ts';
 import type { Work } from './fallback.ts';
 
-export const CORRECTION =
-  'Correct snapshot and restore, also if that is a cache. Deploy them as a new version, or start every member once with storage.replayLog';
+export const UNCHECKED = 'If the snapshot is known to be complete, set hasCompleteSnapshots on the machine';
+export const CORRECTION = `Correct snapshot and restore, and deploy them as a new version, or start every member once with storage.replayLog. ${UNCHECKED}`;
 
 /** A member has decided to keep its log this time. The message is the text after the member's name. */
 export class PostponedSnapshot extends Error {}

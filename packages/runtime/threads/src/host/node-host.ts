@@ -18,7 +18,7 @@ import {
 import { nodeInspector } from '@troupe/actors/internal';
 import { soon } from '../runtime/soon.ts';
 import { safeLogger } from './log.ts';
-import { collect, memoryGauge } from './memory-gauge.ts';
+import { collectGarbage, memoryGauge } from './memory-gauge.ts';
 import { loadModule } from './node-thread.ts';
 
 /** A kernel's `Host` on Node.js. */
@@ -59,7 +59,7 @@ export function nodeHost(transport: Transport, log: Logger, compute?: ComputePoo
     log: safeLogger(log),
     transport,
     memory: memoryGauge(),
-    collectGarbage: collect,
+    collectGarbage,
     alarm: (ring) => {
       const alarm = new NodeAlarm(ring);
       alarms.add(alarm);
