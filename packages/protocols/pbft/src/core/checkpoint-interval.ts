@@ -6,6 +6,9 @@
  * A replica with an explicit interval never consents, and a faulty primary cannot forge that.
  * Everything else in the decision comes from the last checkpoint and the batches since, so correct replicas agree on it.
  *
+ * A replica that has failed to take a checkpoint, for example for lack of memory, no longer knows which ones the others skip.
+ * It skips every one that has a permit, so that its next checkpoint is at a position where all replicas take one.
+ *
  * The thresholds are part of the protocol. A release that changes them needs another text in `consentDigest`.
  */
 import type { NodeId } from '@troupe/protocol';
@@ -21,8 +24,9 @@ const ENTRY_BYTES = threshold('pbft.checkpoint-interval.entryBytes', 512, [16, 6
 const CONSENT = '\nconsent';
 
 /** Whether `lastExecuted` is the sequence number of a checkpoint. The end of an epoch is one, wherever it falls. */
-export function isAtCheckpoint({ lastExecuted, settings, interval, stop, failedAt }: PbftState): boolean {
+export function isAtCheckpoint({ lastExecuted, settings, interval, stop, failedAt, retry }: PbftState): boolean {
   if (stop !== undefined || lastExecuted === settings.start?.sequence) return lastExecuted !== failedAt;
+  if (retry?.sequence === lastExecuted && retry.isDue) return true;
   return lastExecuted % settings.checkpointInterval === 0 && lastExecuted !== interval?.skipped;
 }
 
@@ -39,16 +43,21 @@ export function countBatch(state: PbftState, { requests, permit }: Pick<Batch, '
   interval.logBytes += ENTRY_BYTES.value * Math.max(1, requests.length);
   for (const { message } of requests) interval.logBytes += message.operation.length;
   if (permit === undefined || lastExecuted % settings.checkpointInterval !== 0) return;
-  if (interval.logBytes >= interval.stateBytes || lastExecuted - interval.start >= INTERVAL_MAX.value) return;
+  const isDue = interval.logBytes >= interval.stateBytes || lastExecuted - interval.start >= INTERVAL_MAX.value;
+  if (isDue && state.failedAt === undefined) return;
   interval.skipped = lastExecuted;
   // The batch was already in flight when the host asked for a checkpoint.
   if (interval.isEnding) state.fillsTo = lastExecuted + settings.checkpointInterval;
 }
 
 /** Returns the permit for a batch that the primary proposes, if the state is large and every replica consents. */
-export function permitFor({ settings, consents, interval }: PbftState, sequence: number): string[] | undefined {
+export function permitFor(state: PbftState, sequence: number): string[] | undefined {
+  const { settings, consents, interval } = state;
   if (sequence % settings.checkpointInterval !== 0 || interval === undefined || interval.isEnding) return undefined;
   if (interval.stateBytes <= settings.logWindow * ENTRY_BYTES.value) return undefined;
+  // A checkpoint that is not stable ends its replica's window. The replicas that failed to take it need another chance by then.
+  const endsWindow = (voted: number): boolean => sequence >= voted - settings.checkpointInterval + settings.logWindow;
+  if (state.failedAt !== undefined || state.checkpoints.keys().some(endsWindow)) return undefined;
   const permit = settings.nodes.flatMap((node) => consents?.get(node) ?? []);
   return permit.length === settings.nodes.length ? permit : undefined;
 }

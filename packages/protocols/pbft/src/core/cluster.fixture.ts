@@ -28,6 +28,8 @@ export interface Node {
   isUp: boolean;
   /** While true, writes fail. */
   isDiskFull: boolean;
+  /** While true, the machine gives no snapshot. */
+  isShortOfMemory?: boolean;
   ticket: number;
   readonly records: PbftRecord[];
   readonly executed: PbftOperation[];
@@ -41,6 +43,8 @@ export type ClusterOptions = Partial<PbftOptions> & {
   /** Pads the machine's snapshots by this many bytes, and leaves the checkpoint interval at its default. */
   readonly stateBytes?: number;
 };
+
+const NO_SNAPSHOT = { kind: 'snapshot', data: new Uint8Array(), failure: 'lacks the memory' } as const;
 
 export const nameOf = (position: number): NodeId => `r${position}` as NodeId;
 
@@ -123,7 +127,7 @@ export class Cluster {
           }),
         apply: (command, token) => {
           if (command.kind === 'execute') node.executed.push(...command.operations);
-          const result = machine(command);
+          const result = command.kind === 'snapshot' && node.isShortOfMemory ? NO_SNAPSHOT : machine(command);
           const complete = () => later(() => driver.applied(this.now, token as Pbft['Token'], result));
           if (command.kind === 'snapshot' && this.slowSnapshots) this.slowSnapshots.push(complete);
           else complete();

@@ -9,9 +9,8 @@ import type { NodeId } from '@troupe/protocol';
 import type { Observer } from '@troupe/sim';
 import { decodeNumber, NULL_DIGEST, standInCryptography } from '../core/testing/index.ts';
 import { type PbftOperation, verifyEquivocation } from '../index.ts';
-import { SAFETY_TICKS } from './clients.ts';
 import { countIn } from './machine.ts';
-import { GROUP, type Report, type SimulatedPbft } from './replicas.ts';
+import { GROUP, type Report, SAFETY_TICKS, type SimulatedPbft } from './replicas.ts';
 
 export const SAFETY_PROPERTIES = [
   'correct replicas execute the same operation at each index',

@@ -6,11 +6,11 @@
 import type { Ticks } from '@troupe/protocol';
 import { defineSimulation, type Properties, type View } from '@troupe/sim';
 import { windowMax, windowStart } from '../core/state.ts';
-import { SAFETY_TICKS, startClients } from './clients.ts';
+import { startClients } from './clients.ts';
 import { exploration } from './exploration.ts';
 import { simulatedMachine } from './machine.ts';
 import { observer, type PbftObserved, SAFETY_PROPERTIES } from './observer.ts';
-import { faultsOf, replicaOptions, type SimulatedPbft, simulatedCore } from './replicas.ts';
+import { faultsOf, replicaOptions, SAFETY_TICKS, type SimulatedPbft, simulatedCore } from './replicas.ts';
 
 type PbftView = View<SimulatedPbft, PbftObserved>;
 

@@ -1,6 +1,7 @@
 /** The simulated replicas: their options, which of them are Byzantine, and what they report to the observer. */
 
 import type { Core, Effects, Event, NodeId, Ticks } from '@troupe/protocol';
+import { threshold } from '@troupe/protocol/internal';
 import type { DrawOption } from '@troupe/sim';
 import { isAuthentic } from '../core/frames.ts';
 import { epochOf, inEpoch } from '../core/membership.ts';
@@ -23,6 +24,8 @@ import { exploredStep, isExplored } from './exploration.ts';
 export const GROUP = 'sim';
 export const CORRECT_CLIENTS = ['alice', 'bob'] as const;
 export const FAULTY_CLIENT = 'mallory';
+export const SAFETY_TICKS = 700;
+const SHORTAGE_PERCENT = threshold('pbft.sim.shortagePercent', 0, [20, 50]);
 
 /** What a simulated client tells the observer. It travels as a request, which the replica ignores. */
 export type Report =
@@ -105,6 +108,13 @@ function behavioursOf({ keys }: PbftSettings): readonly Behaviour[] {
   return keys as Behaviour[];
 }
 
+/** A replica that is short of memory gives no snapshot, although the others may. */
+function withShortage(event: Event<Pbft>, out: Effects<Pbft>): Event<Pbft> {
+  if (event.kind !== 'applied' || event.result.kind !== 'snapshot' || event.now >= SAFETY_TICKS) return event;
+  if (SHORTAGE_PERCENT.value === 0 || out.choose('short of memory', 100) < 100 - SHORTAGE_PERCENT.value) return event;
+  return { ...event, result: { kind: 'snapshot', data: new Uint8Array(), failure: 'lacks the memory' } };
+}
+
 export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
   const cryptographyOf = ({ self }: PbftSettings) => standInCryptography(self);
   const correct = pbftWith(cryptographyOf, rules);
@@ -116,7 +126,6 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
     step(state, event, out) {
       if (event.kind === 'request' && event.request.kind === 'report') return;
       const inner = out as Effects<Pbft>;
-      const step = (effects: Effects<Pbft>) => core.step(state, event as Event<Pbft>, effects);
       if (isExplored(state.settings)) return exploredStep(correct, state, event as Event<Pbft>, inner);
       const isByzantine = behavioursOf(state.settings).length > 0;
       if (event.kind === 'request' && event.request.kind === 'progress')
@@ -126,7 +135,7 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
         });
       if (isByzantine) {
         if (event.kind === 'start') out.indicate({ kind: 'byzantine' });
-        return step(inner);
+        return core.step(state, event as Event<Pbft>, inner);
       }
       const { settings } = state;
       const epoch = epochOf(settings);
@@ -155,7 +164,7 @@ export function simulatedCore(rules: Rules = RULES): Core<SimulatedPbft> {
         out.indicate(
           each.kind === 'equivocation-detected' && epoch > 0 ? { kind: 'accused', replica: each.proof.replica } : each,
         );
-      step(intercept(inner, { send, ignore, indicate }));
+      core.step(state, withShortage(event as Event<Pbft>, inner), intercept(inner, { send, ignore, indicate }));
     },
   };
 }
