@@ -1,11 +1,8 @@
-/** Decides whether a member can hold further copies of its state. */
+/** Decides how many further copies of its state a member can hold. */
 import { types } from 'node:util';
 import type { Context } from '@troupe/actors';
-import { threshold } from '@troupe/protocol/internal';
 import { fieldOf, isObject } from './state-difference.ts';
 
-/** The memory that a check may take, even if more is free. @units bytes */
-const CHECK_BYTES_MAX = threshold('replication.check-memory.checkBytesMax', Infinity, [0]);
 /** A check that takes less is part of the work that a full member must have room for. @units bytes */
 const NEGLIGIBLE_BYTES = 4 << 20;
 /** The estimated size of a state, for each byte of its snapshot. A compressed snapshot needs the sample as well. */
@@ -15,22 +12,38 @@ const SAMPLE = { values: 4_096, perObject: 32, depth: 16 } as const;
 const SIZE = { value: 16, object: 48 } as const;
 
 /**
+ * Returns how many further states fit, up to `wanted`. Restoring and comparing take about as much memory as one more.
+ *
  * @param bytes the size of the state's snapshot
- * @param copies the number of further states. Restoring one takes about as much memory again.
  */
-export function hasMemoryFor(ctx: Context, state: unknown, bytes: number, copies = 1): boolean {
-  const { host } = ctx.cell.kernel;
-  if (CHECK_BYTES_MAX.value === 0) return false;
-  if (host.memory === undefined) return true;
+export function copiesThatFit(ctx: Context, state: unknown, bytes: number, wanted: number): number {
+  const { host, nodes } = ctx.cell.kernel;
+  const { memory } = host;
+  if (memory === undefined) return wanted;
   const sampled = sampledSize(state, SAMPLE.values, SAMPLE.depth);
-  const needed = (copies + 1) * Math.max(sampled, HEAP_PER_BYTE * bytes);
-  if (needed < NEGLIGIBLE_BYTES) return true;
-  // The gauge knows the use only as of the last garbage collection.
-  const { used, limit } = host.memory(0);
-  if (Math.max(used, sampled) + needed >= limit) return false;
-  // It reports the container only if that is the scarcer resource.
-  const reserved = host.memory(needed);
-  return reserved.resource === 'heap' || reserved.used < reserved.limit;
+  const estimate = Math.max(sampled, HEAP_PER_BYTE * bytes);
+  let live: number | undefined;
+
+  const fitsHeap = (states: number): boolean => {
+    const { resource, used, limit } = memory(0);
+    // The gauge knows the use only as of the last garbage collection, which may have run during another check.
+    if (resource !== 'heap' || Math.max(used, sampled) + states * estimate < limit) return true;
+    live ??= host.collectGarbage?.() ?? used;
+    return live + states * Math.max(bytes, Math.min(estimate, live)) < limit;
+  };
+  const fitsContainer = (states: number): boolean => {
+    // The members on the other threads take their snapshots at about the same time.
+    const reserve = states * estimate * nodes.count;
+    // The gauge reports the container only if that is the scarcer resource.
+    const { resource, used, limit } = memory(reserve);
+    return resource !== 'container' || Math.min(used, (1 + states) * (used - reserve)) < limit;
+  };
+  const fits = (states: number): boolean =>
+    states * estimate < NEGLIGIBLE_BYTES || (fitsHeap(states) && fitsContainer(states));
+
+  let copies = wanted;
+  while (copies > 0 && !fits(copies + 1)) copies--;
+  return copies;
 }
 
 /** Extrapolates the size of a value on the heap from the first parts of each object. An object counts once. */

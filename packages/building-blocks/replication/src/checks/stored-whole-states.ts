@@ -4,7 +4,6 @@ import type { OpenStore } from '@troupe/service-kit/internal';
 import { plainFromBytes, plainToBytes } from '@troupe/state-machine';
 import type { AnyMachine } from './check-messages.ts';
 import type { Work } from './fallback.ts';
-import type { StateSlot } from './in-place-check.ts';
 import { LARGE_VALUE_BYTES_MAX, readLargeValue, writeLargeValue } from './large-value.ts';
 import { PostponedSnapshot } from './snapshot-errors.ts';
 import { PeriodicCheck, type WholeState, withWholeState } from './whole-state.ts';
@@ -13,6 +12,14 @@ interface Stored {
   readonly format: number;
   /** Oldest first. */
   readonly states: readonly (readonly [position: number, whole: WholeState])[];
+}
+
+/** The commands since the stable checkpoint. */
+export interface Journal {
+  /** The position of that checkpoint. */
+  readonly start: number;
+  /** Returns a separate state that has run those commands, and no reads. */
+  replay(): Work<unknown>;
 }
 
 const NAME = 'whole-states';
@@ -40,12 +47,9 @@ export class StoredWholeStates {
   /**
    * Returns the work that must precede the checkpoint of this state, if there is any. It throws if the checkpoint would lose
    * data. Commands must wait for it, because the checkpoint replaces the log.
-   *
-   * @param start the position of the stable checkpoint
    */
-  beforeCheckpoint(position: number, start: number, slot: StateSlot): Work<void> | undefined {
-    if (!this.isDue(Reflect.get(slot.holder, slot.key))) return undefined;
-    return this.#check.orInPlace(slot, (state) => this.#keep(position, start, state, slot));
+  beforeCheckpoint(position: number, state: unknown, journal: Journal): Work<void> | undefined {
+    return this.isDue(state) ? this.#keep(position, state, journal) : undefined;
   }
 
   /** @throws a PostponedSnapshot if only the log is known to hold all data of this state */
@@ -59,17 +63,19 @@ export class StoredWholeStates {
     return whole === undefined ? restored : yield* withWholeState(this.#machine, restored, whole);
   }
 
-  *#keep(position: number, start: number, state: unknown, slot: StateSlot): Work<void> {
-    this.#hasDiffered ||= yield* this.#check.omitsPartOf(state);
-    if (!this.#hasDiffered) return;
-    this.#check.mustHaveMemoryForReplay(state);
+  *#keep(position: number, state: unknown, journal: Journal): Work<void> {
+    if (yield* this.#check.isRepeated(state)) return;
+    if (!this.#hasDiffered || !this.#check.hasMemoryForReplay(state)) {
+      if (!(yield* this.#check.omitsPartOf(state))) return;
+      this.#hasDiffered = true;
+    }
     // A replay has no cache of reads, and takes less time than storing the whole state for the sake of such a cache.
-    const [, whole] = (yield* this.#check.ofReplay(slot.replay(), (replayed) => replayed)) ?? [];
+    const [, whole] = (yield* this.#check.ofReplay(journal.replay(), (replayed) => replayed)) ?? [];
     if (whole === undefined) return;
     // A restart needs the last one if this checkpoint does not become durable.
     const earlier = this.#read()
       .filter(([at]) => at < position)
-      .filter(([at], index, { length }) => at >= start || index === length - 1);
+      .filter(([at], index, { length }) => at >= journal.start || index === length - 1);
     const data = plainToBytes({ format: FORMAT, states: [...earlier, [position, whole]] } satisfies Stored);
     if (data.length > LARGE_VALUE_BYTES_MAX) this.#check.keepLog(state);
     try {

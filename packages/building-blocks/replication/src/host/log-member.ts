@@ -69,7 +69,7 @@ export function logChecks<Options, Core>(
     const name = { protocol, group: start.group };
     const store = storeAt(locationIn(start.options as never));
     const [, lastAtStart] = progressOf(core as never);
-    const [member, attach, periodic] = hostOf(ctx, machine, running, store, {
+    const [member, attach] = hostOf(ctx, machine, running, store, {
       hasReplayed() {
         const [applied, last] = progressOf(core as never);
         return applied >= Math.min(last, lastAtStart);
@@ -81,19 +81,10 @@ export function logChecks<Options, Core>(
       sessions,
       log: () => logIn(core as never),
     });
-    const memory = memoryOf(
-      ctx,
-      start,
-      protocol,
-      machine,
-      () => state().inner.inner,
-      () => member.isStateAbsent,
-    );
+    const memory = memoryOf(ctx, start, protocol, machine, () => state().inner.inner);
     const digests = new MemberDigests({ host: clientHost(ctx), name, self, rank, machine, store, state, member });
-    member.onRelease = () => digests.stop();
     const takeSnapshot = () => ask(ctx, { kind: 'take-snapshot', slot: state().index });
     const early = machine.snapshotInTurns && new EarlySnapshots(memory, running, takeSnapshot);
-    let repeating: Promise<unknown> | undefined;
     const markRelease = releaseMarker(store, ({ data }: CommittedCommand) => isBlock(data) && hasTrailer(data));
     return {
       excludes: member.gate?.excludes,
@@ -123,7 +114,6 @@ export function logChecks<Options, Core>(
           attach();
           member.onRestored(command.data.length);
         }
-        if (periodic?.wasShort) repeating ??= takeSnapshot().then(() => (repeating = undefined));
         early?.onApplied(command, result);
         digests.onApplied(command, result);
         member.versions.onApplied();
@@ -160,7 +150,7 @@ function hostOf(
   running: RunningMachine,
   store: OpenStore | undefined,
   { sessions, log, ...core }: CoreView,
-): readonly [MachineHost<State>, attach: () => void, periodic?: PeriodicCheck] {
+): readonly [MachineHost<State>, attach: () => void] {
   const current = () => running.state?.() as State;
   const snapshots = snapshotsOf(memberMachine(machine, {}) as never, machine);
   /** The snapshot of the restore check. A stop saves those bytes, instead of serializing the state again. */
@@ -168,8 +158,7 @@ function hostOf(
   let periodic: PeriodicCheck | undefined;
   function* hash(): Work<StateHash | undefined> {
     // A restore replaces the state some turns before it ends.
-    if (current().hasher !== member.hasher || member.isStateAbsent) return undefined;
-    return yield* stateHashOf(machine, current().inner.inner);
+    return current().hasher === member.hasher ? yield* stateHashOf(machine, current().inner.inner) : undefined;
   }
   const member: MachineHost<State> = new MachineHost<State>(ctx, {
     ...core,
@@ -218,5 +207,5 @@ function hostOf(
     member.onResult(resultHash, index, hasRun);
   };
   running.readySnapshot = () => (checked?.index === current().index ? checked.data : undefined);
-  return [member, attach, periodic];
+  return [member, attach];
 }

@@ -1,11 +1,10 @@
 /** Runs the [check of periodic snapshots](../checks/whole-state.ts) on a member of Raft or Paxos. */
 import type { Context } from '@troupe/actors';
-import { type CommittedCommand, type RunningMachine, restoreInTurns, type SessionOptions } from '@troupe/state-machine';
+import { type RunningMachine, restoreInTurns, type SessionOptions } from '@troupe/state-machine';
 import { asCoreData, hooksOf, snapshotBytes, wholeBytes } from '@troupe/state-machine/internal';
 import type { AnyMachine } from '../checks/check-messages.ts';
 import type { Work } from '../checks/fallback.ts';
 import { firstStateOf } from '../checks/first-state.ts';
-import type { StateSlot } from '../checks/in-place-check.ts';
 import { applyAll, type StoredLog } from '../checks/log-replay.ts';
 import { PostponedSnapshot } from '../checks/snapshot-errors.ts';
 import { NEEDS_REPLAY, PeriodicCheck } from '../checks/whole-state.ts';
@@ -35,25 +34,13 @@ export function checkSnapshots(ctx: Context, { machine, sessions, running, host,
 
   function* check(): Work<void> {
     if (host.replay?.isUnproven) throw new PostponedSnapshot('keeps its log until its replay has been checked');
-    const slot: StateSlot = {
-      holder: current().inner,
-      key: 'inner',
-      onAbsent: (isAbsent) => host.onStateAbsent(isAbsent),
-      replay: () => userStateAt(current().index, replay()),
-    };
-    const whole = yield* scans.run(periodic.orInPlace(slot, (wrapped) => periodic.ofState(wrapped)));
+    const whole = yield* scans.run(periodic.ofState(current().inner.inner));
     needsReplay = whole === NEEDS_REPLAY;
     if (whole !== NEEDS_REPLAY) current().whole = whole;
   }
 
-  function replay(): Work<State> {
-    const { snapshot, commandsUpTo } = log();
-    const commands = commandsUpTo(current().index);
-    if (commands === undefined) throw new PostponedSnapshot('keeps its log until it can replay its commands');
-    return replayFrom(snapshot, commands);
-  }
-
-  function* replayFrom(snapshot: StoredLog['snapshot'], commands: readonly CommittedCommand[]): Work<State> {
+  function* replay(snapshot: StoredLog['snapshot'], commands: ReturnType<StoredLog['commandsUpTo']>): Work<State> {
+    if (commands === undefined) throw new Error('The log lacks some commands');
     const base = snapshot && restoreInTurns(member, yield* wholeBytes(snapshot.data));
     const state = (yield* base ?? first?.() ?? []) ?? member.create();
     yield* applyAll(member, state, commands);
@@ -62,7 +49,8 @@ export function checkSnapshots(ctx: Context, { machine, sessions, running, host,
 
   /** If the snapshot omits something, that of the replayed state takes its place, because the member's state has moved on. */
   function* takeAndCheck(take: Work<Uint8Array>): Work<Uint8Array> {
-    const work = replay();
+    const { snapshot, commandsUpTo } = log();
+    const work = replay(snapshot, commandsUpTo(current().index));
     const data = yield* take;
     const [state, whole] = (yield* periodic.ofReplay(work, ({ inner }) => inner.inner, scans)) ?? [];
     if (state === undefined) return data;
@@ -81,10 +69,4 @@ export function checkSnapshots(ctx: Context, { machine, sessions, running, host,
   };
   running.aroundSnapshot = (take) => (needsReplay ? takeAndCheck(take) : take);
   return periodic;
-}
-
-function* userStateAt(index: number, replay: Work<State>): Work<unknown> {
-  const state = yield* replay;
-  if (state.index !== index) throw new Error('The snapshot of another member has replaced the log.');
-  return state.inner.inner;
 }

@@ -52,10 +52,6 @@ export class MachineHost<Whole = unknown> {
   snapshotBytes = 0;
   /** Whether a clean stop has begun. */
   isStopping = false;
-  /** Whether a [check in place](../checks/in-place-check.ts) has the state. Reading it would block until that check ends. */
-  isStateAbsent = false;
-  /** Ends the work that would keep a released state in memory. */
-  onRelease: (() => void) | undefined;
   readonly #engine: Engine<Whole>;
   /** How often each handler had run at the last position, while the log has entries of other code. */
   #runs: ReadonlyMap<string, number> = new Map();
@@ -146,11 +142,6 @@ export class MachineHost<Whole = unknown> {
     return this.#hasInitialState && keys.length > 0 ? [...keys, keyOf(version, 'init')] : keys;
   }
 
-  onStateAbsent(isAbsent: boolean): void {
-    this.isStateAbsent = isAbsent;
-    if (isAbsent) this.onRelease?.();
-  }
-
   /** Call it when a snapshot has ended. `replay.onSnapshot` belongs at its beginning. */
   onSnapshot(bytes: number): void {
     this.snapshotBytes = bytes || this.snapshotBytes;
@@ -171,7 +162,6 @@ export class MachineHost<Whole = unknown> {
   /** Returns the reply to a request of its own, or else undefined. @throws TROUPE_STATE_DIFFERS */
   answer(request: CheckRequest | undefined): CheckReply | VersionReport | undefined {
     this.isStopping ||= request?.kind === 'check-restore';
-    if (request?.kind === 'check-restore' && this.isStateAbsent) return { kind: 'restore-checked' };
     return this.answerVersions(request as never) ?? this.replay?.answer(request);
   }
 

@@ -84,7 +84,7 @@ it('agrees on the next checkpoints after two backups have missed one', { timeout
   limitMemory([2, 3]);
   while (checkpoints(0).at(-1) === K) expect(writeMore(K, 1)).toBe(true);
   limitMemory([]);
-  expect(writeMore(30 * K, 1)).toBe(true);
+  expect(writeMore(30 * K, PATIENCE)).toBe(true);
   expect(checkpoints(2).length).toBeGreaterThan(2);
   expect(checkpoints(0)).toEqual(expect.arrayContaining(checkpoints(2)));
 });

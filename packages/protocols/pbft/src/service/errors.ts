@@ -26,7 +26,7 @@ export const PBFT_SERVICE_ERRORS = {
   TROUPE_PBFT_CANCELLED: "The call's signal was aborted, and the call had no effect. It is safe to retry.",
   TROUPE_PBFT_OVERLOADED: "The handle's request queue is full. Wait for pending requests before sending more.",
   TROUPE_PBFT_LOG_FULL:
-    'The group cannot store its state, and its log is nearly full. The command had no effect, and reads still work. Deploy a version whose `migrate` corrects the state, and call `handle.upgrade()`.',
+    'The group cannot store its state, and its log is nearly full. The command had no effect, and reads still work. If health reports a lack of memory, restart the replicas with more. Otherwise deploy a version whose `migrate` corrects the state, and call `handle.upgrade()`.',
   TROUPE_PBFT_CLOSED:
     'The handle is closed, and the call had no effect. Start the group again, or attach a new handle.',
   TROUPE_PBFT_SEALED:

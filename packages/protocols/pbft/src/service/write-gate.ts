@@ -75,6 +75,6 @@ export class WriteGate {
 function logFull(): Error {
   return serviceError(
     'TROUPE_PBFT_LOG_FULL',
-    'The command was not sent, because the group cannot store its state and its log is nearly full. Reads still work. system.health() has the cause. Deploy a version whose migrate corrects the state, and call handle.upgrade().',
+    'The command was not sent, because the group cannot store its state and its log is nearly full. Reads still work. system.health() has the cause. If that is a lack of memory, restart the replicas with more. Otherwise deploy a version whose migrate corrects the state, and call handle.upgrade().',
   );
 }

@@ -140,7 +140,7 @@ export interface Host {
   readonly disk?: Disk;
   /** @internal Measures the node's memory. If it is absent, memory is unlimited. A simulation may replace it. */
   memory?: MemoryGauge;
-  /** @internal Runs a full garbage collection on the node's thread, if the process allows that. Returns the free bytes of its heap. */
+  /** @internal Runs a full garbage collection on the node's thread, if the process allows that. Returns the used bytes of its heap. */
   collectGarbage?(): number;
   /** @internal Memory of `NAME_SLOTS_BYTES` that all nodes share. With it, they cache lookups of names. */
   nameSlots?: Int32Array;
