@@ -49,7 +49,7 @@ export class StoredWholeStates {
    * data. Commands must wait for it, because the checkpoint replaces the log.
    */
   beforeCheckpoint(position: number, state: unknown, journal: Journal): Work<void> | undefined {
-    return this.isDue(state) ? this.#keep(position, state, journal) : undefined;
+    return this.isDue(state) ? this.#check.freeingCopies(this.#keep(position, state, journal)) : undefined;
   }
 
   /** @throws a PostponedSnapshot if only the log is known to hold all data of this state */

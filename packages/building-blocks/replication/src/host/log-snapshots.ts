@@ -65,8 +65,8 @@ export function checkSnapshots(ctx: Context, { machine, sessions, running, host,
     if (isChecked && !periodic.isIncomplete && !current().wasWhole) return undefined;
     if (!periodic.isDue(current().inner.inner)) return undefined;
     onCheck();
-    return check();
+    return periodic.freeingCopies(check());
   };
-  running.aroundSnapshot = (take) => (needsReplay ? takeAndCheck(take) : take);
+  running.aroundSnapshot = (take) => (needsReplay ? periodic.freeingCopies(takeAndCheck(take)) : take);
   return periodic;
 }
