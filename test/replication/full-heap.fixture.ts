@@ -7,7 +7,6 @@ import { defineRaft } from 'troupe/raft';
 interface State {
   readonly rows: Map<number, { readonly text: string }>;
   readonly banned: Set<string>;
-  cached?: number;
 }
 
 const ROWS_PER_LINE = 1_000;
@@ -21,7 +20,7 @@ const machine = {
       rows.set(rows.size, { text: Buffer.alloc(900, `${rows.size % 7}`).toString('latin1') });
     return null;
   },
-  query: (state: State): number[] => [(state.cached = state.rows.size), state.banned.size],
+  query: (state: State): number[] => [state.rows.size, state.banned.size],
   snapshot({ rows }: State): Uint8Array {
     const [entries, lines] = [rows.entries(), [] as Buffer[]];
     for (let left = rows.size; left > 0; left -= ROWS_PER_LINE) {

@@ -1,4 +1,4 @@
-/** On real threads, a state that fills most of its heap is checked without a crash. */
+/** On real threads, a growing state is checked while a copy fits into the heap, and no thread runs out of memory. */
 import { mkdtempDisposable } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,31 +17,35 @@ const ENGINES: Any = {
   pbft: [pbft.start, { machine: OnPbft, nodes: [...'abcd'], keys: deriveKeys({ nodes: [...'abcd'] }, 'test') }],
 };
 const PATIENT = { timeout: 60_000 };
-const ROWS = 100_000;
+/** About a sixth of the heap, and over half of it. */
+const ROWS = { few: 25_000, many: 100_000 };
 /** A snapshot is due only when the log is large in relation to the last one. */
 const padding = 'x'.repeat(100_000);
 
 it.each(Object.keys(ENGINES))(
-  '%s checks a state that fills over half of its heap',
+  '%s keeps its log once a copy of the state no longer fits',
   { tags: 'full', timeout: 230_000 },
   async (name) => {
     const [start, options] = ENGINES[name];
     await using directory = await mkdtempDisposable(join(tmpdir(), 'full-heap-'));
     const nodes = options.nodes.map((name: string) => ({ name, resourceLimits: { maxOldGenerationSizeMb: 192 } }));
-    await using system = await createSystem({ nodes, logLevel: 'fatal' });
-    await using handle = await start(system, { ...options, storage: { directory: directory.path, create: true } });
-    const writeInterval = async (rows: number): Promise<void> => {
-      for (let left = INTERVAL; left > 0; left--) {
+    const storage = { directory: directory.path, create: true };
+    {
+      await using system = await createSystem({ nodes, logLevel: 'fatal' });
+      await using handle = await start(system, { ...options, storage });
+      const addRows = async (total: number): Promise<string> => {
+        for (const rows of [total, 0, 0])
+          for (let left = INTERVAL; left > 0; left--) await handle.propose({ add: rows / INTERVAL, padding }, PATIENT);
         await handle.read(null, PATIENT);
-        await handle.propose({ add: rows / INTERVAL, padding }, PATIENT);
-      }
-    };
-    for (const rows of [ROWS, 0, 0]) await writeInterval(rows);
-    expect(await handle.read(null, PATIENT)).toEqual([ROWS, 0]);
-    expect(JSON.stringify(await system.health(PATIENT))).not.toMatch(/keeps its log|cannot store/);
-    await handle.propose({ ban: 'mallory' }, PATIENT);
-    for (const rows of [0, 0]) await writeInterval(rows);
-    expect(await handle.read(null, PATIENT)).toEqual([ROWS, 1]);
-    expect(JSON.stringify(await system.health(PATIENT))).toMatch(/keeps its log.*lacks the memory.*state\.banned/);
+        return JSON.stringify(await system.health(PATIENT));
+      };
+      expect(await addRows(ROWS.few)).not.toMatch(/keeps its log|cannot store/);
+      expect(await addRows(ROWS.many - ROWS.few)).toMatch(/keeps its log, because it lacks the memory/);
+      await handle.propose({ ban: 'mallory' }, PATIENT);
+      await addRows(0);
+    }
+    await using system = await createSystem({ nodes, logLevel: 'fatal' });
+    await using handle = await start(system, { ...options, storage });
+    expect(await handle.read(null, PATIENT)).toEqual([ROWS.many, 1]);
   },
 );
