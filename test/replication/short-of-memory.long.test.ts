@@ -60,11 +60,17 @@ const Gauge = defineActor(import.meta, 'Gauge', {
 
 const limitMemory = (world: Any, free: keyof typeof FREE, only?: string) =>
   world.call('host', async ({ system }: { system: System }) => {
-    for (const node of only ?? system.kernel.nodes.all) await (await system.spawn(Gauge, { node })).ask.set(FREE[free]);
+    for (const node of only ?? system.kernel.nodes.all)
+      await (await system.spawn(Gauge, undefined, { node })).ask.set(FREE[free]);
   });
 
-function run(protocol: string, program: Program, free: keyof typeof FREE, scenario: (world: Any) => Promise<void>) {
-  return simulateProcesses({ processes: { host: mainOf(`a machine on ${protocol}`, program) } }, async (world) => {
+async function run(
+  protocol: string,
+  program: Program,
+  free: keyof typeof FREE,
+  scenario: (world: Any) => Promise<void>,
+) {
+  await simulateProcesses({ processes: { host: mainOf(`a machine on ${protocol}`, program) } }, async (world) => {
     await world.whenUp('host');
     await limitMemory(world, free);
     await scenario(world);

@@ -15,11 +15,12 @@ import {
   stopDigest,
 } from '../../../packages/protocols/pbft/src/core/membership.ts';
 import { epochIn } from '../../../packages/protocols/pbft/src/core/state.ts';
-import { follow, SAFETY_TICKS, startClients } from '../../../packages/protocols/pbft/src/sim/clients.ts';
+import { follow, startClients } from '../../../packages/protocols/pbft/src/sim/clients.ts';
 import { simulatedMachine } from '../../../packages/protocols/pbft/src/sim/machine.ts';
 import { observer, type PbftObserved, SAFETY_PROPERTIES } from '../../../packages/protocols/pbft/src/sim/observer.ts';
 import {
   replicaOptions,
+  SAFETY_TICKS,
   type SimulatedPbft,
   simulatedCore,
 } from '../../../packages/protocols/pbft/src/sim/replicas.ts';

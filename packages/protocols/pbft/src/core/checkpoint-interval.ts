@@ -25,8 +25,8 @@ const CONSENT = '\nconsent';
 
 /** Whether `lastExecuted` is the sequence number of a checkpoint. The end of an epoch is one, wherever it falls. */
 export function isAtCheckpoint({ lastExecuted, settings, interval, stop, failedAt, retry }: PbftState): boolean {
+  if (retry?.sequence === lastExecuted) return retry.isDue;
   if (stop !== undefined || lastExecuted === settings.start?.sequence) return lastExecuted !== failedAt;
-  if (retry?.sequence === lastExecuted && retry.isDue) return true;
   return lastExecuted % settings.checkpointInterval === 0 && lastExecuted !== interval?.skipped;
 }
 
