@@ -1,7 +1,7 @@
 /** Replicas that lack the memory for a checkpoint at different times. */
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Cluster } from './cluster.fixture.ts';
+import { Cluster, type ClusterOptions } from './cluster.fixture.ts';
 import { PBFT_DEFAULTS } from './options.ts';
 
 const K = PBFT_DEFAULTS.checkpointInterval;
@@ -9,8 +9,8 @@ const K = PBFT_DEFAULTS.checkpointInterval;
 const LARGE = 500_000;
 const PATIENCE = 2_000;
 
-function group(stateBytes: number) {
-  const cluster = new Cluster({ stateBytes, authentication: 'mac' });
+function group(stateBytes: number, options: ClusterOptions = {}) {
+  const cluster = new Cluster({ stateBytes, authentication: 'mac', ...options });
   const { write } = cluster.client();
   let results: unknown[] = [0];
   let count = 0;
@@ -87,6 +87,14 @@ it('agrees on the next checkpoints after two backups have missed one', { timeout
   expect(writeMore(30 * K, PATIENCE)).toBe(true);
   expect(checkpoints(2).length).toBeGreaterThan(2);
   expect(checkpoints(0)).toEqual(expect.arrayContaining(checkpoints(2)));
+});
+
+it('recovers if the window is not a multiple of the interval', () => {
+  const { writeMore, limitMemory } = group(1_000, { checkpointInterval: 4, logWindow: 10 });
+  limitMemory([2, 3]);
+  expect(writeMore(40, 20)).toBe(false);
+  limitMemory([]);
+  expect(writeMore(40, PATIENCE)).toBe(true);
 });
 
 it('keeps the long interval while one backup is short of memory', { timeout: 60_000 }, () => {
