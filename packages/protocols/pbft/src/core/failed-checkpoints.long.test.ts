@@ -7,7 +7,7 @@ import { PBFT_DEFAULTS } from './options.ts';
 const K = PBFT_DEFAULTS.checkpointInterval;
 /** The group skips several checkpoints in a row. */
 const LARGE = 500_000;
-const PATIENCE = 2_000;
+const TIMEOUT_PERIODS = 2_000;
 
 function group(stateBytes: number, options: ClusterOptions = {}) {
   const cluster = new Cluster({ stateBytes, authentication: 'mac', ...options });
@@ -42,7 +42,7 @@ describe.each([1_000, LARGE])('a group with a state of %i bytes', { timeout: 120
       writeMore(12 * K, 20);
       const before = Math.max(...stable());
       limitMemory([]);
-      expect(writeMore(40 * K, PATIENCE)).toBe(true);
+      expect(writeMore(40 * K, TIMEOUT_PERIODS)).toBe(true);
       cluster.tick(100);
       expect(Math.min(...stable())).toBeGreaterThan(before);
     },
@@ -59,7 +59,7 @@ describe.each([1_000, LARGE])('a group with a state of %i bytes', { timeout: 120
       }
       const before = Math.max(...stable());
       limitMemory([]);
-      expect(writeMore(14 * K, PATIENCE)).toBe(true);
+      expect(writeMore(14 * K, TIMEOUT_PERIODS)).toBe(true);
       expect(Math.max(...stable())).toBeGreaterThan(before);
     });
     return fc.assert(recovers, {
@@ -84,7 +84,7 @@ it('agrees on the next checkpoints after two backups have missed one', { timeout
   limitMemory([2, 3]);
   while (checkpoints(0).at(-1) === K) expect(writeMore(K, 1)).toBe(true);
   limitMemory([]);
-  expect(writeMore(30 * K, PATIENCE)).toBe(true);
+  expect(writeMore(30 * K, TIMEOUT_PERIODS)).toBe(true);
   expect(checkpoints(2).length).toBeGreaterThan(2);
   expect(checkpoints(0)).toEqual(expect.arrayContaining(checkpoints(2)));
 });
@@ -94,7 +94,7 @@ it('recovers if the window is not a multiple of the interval', () => {
   limitMemory([2, 3]);
   expect(writeMore(40, 20)).toBe(false);
   limitMemory([]);
-  expect(writeMore(40, PATIENCE)).toBe(true);
+  expect(writeMore(40, TIMEOUT_PERIODS)).toBe(true);
 });
 
 it('keeps the long interval while one backup is short of memory', { timeout: 60_000 }, () => {
