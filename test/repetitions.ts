@@ -14,3 +14,8 @@ export function repetitions(full: number): number {
 export function sweep<T>(points: readonly T[]): readonly T[] {
   return IS_FULL ? points : points.filter((_, index) => index % 3 === 0);
 }
+
+/** Returns all values, or only the first and the last in `npm test`. */
+export function extremes<T>(values: readonly T[]): readonly T[] {
+  return IS_FULL ? values : values.filter((_, index) => index === 0 || index === values.length - 1);
+}

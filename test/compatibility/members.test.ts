@@ -4,6 +4,7 @@ import type { System } from 'troupe';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
+import { extremes } from '../repetitions.ts';
 import { releasesFrom } from './fixtures/releases.ts';
 import { unpackSample } from './fixtures/samples.ts';
 import { CompactedPaxos, CompactedPbft } from './fixtures/service-definitions.ts';
@@ -22,7 +23,8 @@ const STARTS = {
 };
 const onMain = (members: readonly string[]) => Object.fromEntries(members.map((member) => [member, 'main']));
 
-describe.each(releasesFrom('0565a5db'))('release %s', { timeout: 120_000 }, (release) => {
+// `services.test.ts` always opens these samples for every release.
+describe.each(extremes(releasesFrom('0565a5db')))('release %s', { timeout: 120_000 }, (release) => {
   it.each([
     ['paxos', ['n1', 'n2', 'n3']],
     ['pbft', ['n1', 'n2', 'n3', 'n4']],

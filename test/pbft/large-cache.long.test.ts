@@ -4,6 +4,7 @@ import { createSystem, registerClass } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import { expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { sweep } from '../repetitions.ts';
 import { replicas } from '../simulate.ts';
 
 const keys = deriveKeys({ nodes: [...'abcd'] }, 'test');
@@ -34,7 +35,7 @@ const OFTEN = { pbft: { checkpointInterval: 8 } };
 export const Pages = pbft.definePbft(import.meta, 'Pages', pages, OFTEN);
 export const LaterPages = pbft.definePbft(import.meta, 'LaterPages', pbft.versioned(pages, { version: 2 }), OFTEN);
 
-it.each([Pages, LaterPages])(
+it.each(sweep([LaterPages, Pages]))(
   'never serializes a whole state in one step: $name',
   { timeout: 120_000 },
   async (machine) => {

@@ -1,5 +1,6 @@
 /** A periodic snapshot that omits a field is noticed, and a crash does not lose that field. */
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { simulateProcesses } from '../simulate.ts';
 import { type Any, INTERVAL, mainOf, type Program } from './correct-programs.fixture.ts';
 
@@ -93,6 +94,9 @@ function inClass(program: Program): Program {
   };
 }
 
+/** The protocols that run the slow cases, with more than 16 MiB. */
+const LARGE_ON = sweep(['raft', 'paxos', 'pbft']);
+
 function padded(mebibytes: number): Program {
   const padding = 'x'.repeat(mebibytes << 20);
   return {
@@ -103,24 +107,25 @@ function padded(mebibytes: number): Program {
 }
 
 describe.each(['raft', 'paxos', 'pbft'])('a state that cannot be copied on %s', { timeout: 180_000 }, (protocol) => {
-  it.each([
-    [0, 0],
-    [0, 2 * INTERVAL],
-    [17, 0],
-  ])('keeps its log, with %i MiB and a field that is filled after %i writes', async (mebibytes, before) => {
-    const { answer, health } = await crash(`a machine on ${protocol}`, inClass(padded(mebibytes)), [
-      before,
-      2 * INTERVAL,
-    ]);
-    expect(answer).toEqual([before + 2 * INTERVAL, 1, null]);
-    expect(health).toContain(`${KEEPS_LOG} state.banned`);
-  });
+  const large = LARGE_ON.includes(protocol) ? [[17, 0] as const] : [];
+  it.each([[0, 0] as const, [0, 2 * INTERVAL] as const, ...large])(
+    'keeps its log, with %i MiB and a field that is filled after %i writes',
+    async (mebibytes, before) => {
+      const { answer, health } = await crash(`a machine on ${protocol}`, inClass(padded(mebibytes)), [
+        before,
+        2 * INTERVAL,
+      ]);
+      expect(answer).toEqual([before + 2 * INTERVAL, 1, null]);
+      expect(health).toContain(`${KEEPS_LOG} state.banned`);
+    },
+  );
 });
 
 describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 180_000 }, (protocol) => {
   const engine = `a machine on ${protocol}`;
+  const runsLarge = LARGE_ON.includes(protocol);
 
-  it.each([5, 17])('keeps an omitted field beside %i MiB', async (mebibytes) => {
+  it.each(runsLarge ? [5, 17] : [5])('keeps an omitted field beside %i MiB', async (mebibytes) => {
     const writes = (mebibytes > 16 ? 2 : 1) * INTERVAL + 2;
     const { answer, log } = await crash(engine, padded(mebibytes), [0, writes]);
     expect(answer).toEqual([writes, 1, null]);
@@ -132,7 +137,7 @@ describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 180
     expect(answer).toEqual([4 * INTERVAL, 1, null]);
   });
 
-  it('keeps an omitted field if it crashes before a long check could end', async () => {
+  it.runIf(runsLarge)('keeps an omitted field if it crashes before a long check could end', async () => {
     const program = padded(17);
     function* restoreInTurns(data: Uint8Array) {
       for (let left = 200_000; left > 0; left--) yield;
@@ -142,7 +147,7 @@ describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 180
     expect(answer).toEqual([INTERVAL + 2, 1, null]);
   });
 
-  it('keeps an omitted field beside 33 MiB through a clean stop', async () => {
+  it.runIf(runsLarge)('keeps an omitted field beside 33 MiB through a clean stop', async () => {
     const main = mainOf(engine, padded(33));
     await simulateProcesses({ processes: { host: main } }, async (world) => {
       await world.whenUp('host');
@@ -154,7 +159,10 @@ describe.each(['raft', 'paxos', 'pbft'])('a large machine on %s', { timeout: 180
   });
 });
 
-it('pbft keeps its log if the whole state exceeds what its store can hold', { timeout: 180_000 }, async () => {
+it('pbft keeps its log if the whole state exceeds what its store can hold', {
+  timeout: 180_000,
+  tags: 'full',
+}, async () => {
   const { answer, health } = await crash('a machine on pbft', padded(33), [0, 2 * INTERVAL]);
   expect(answer).toEqual([2 * INTERVAL, 1, null]);
   expect(health).toContain(`${KEEPS_LOG} state.banned`);

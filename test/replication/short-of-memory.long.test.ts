@@ -1,6 +1,7 @@
 /** A member that lacks the memory to check a snapshot keeps its log and its state. The tests replace the gauge of its host. */
 import { defineActor, type System } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { sweep } from '../repetitions.ts';
 import { simulateProcesses } from '../simulate.ts';
 import { type Any, INTERVAL, mainOf, type Program } from './correct-programs.fixture.ts';
 
@@ -168,11 +169,13 @@ describe.each(['raft', 'paxos', 'pbft'])('a machine on %s', { timeout: 120_000 }
     }));
 });
 
-it.each([
-  ['a complete snapshot', complete],
-  ['a cache that reads fill', caching],
-  ['an omitted field', omitting],
-])('pbft continues once two short replicas have memory again, with %s', { timeout: 120_000 }, (_, program) =>
+it.each(
+  sweep([
+    ['an omitted field', omitting],
+    ['a complete snapshot', complete],
+    ['a cache that reads fill', caching],
+  ] as const),
+)('pbft continues once two short replicas have memory again, with %s', { timeout: 120_000 }, (_, program) =>
   run('pbft', program, 'plenty', async (world) => {
     await limitMemory(world, 'no copy', 'bc');
     const writing = writeAll(world, [BANNED, ...ones(10 * INTERVAL)]);

@@ -15,7 +15,7 @@ const TWO_SYSTEMS = 'two systems on one store';
 const FOUND_AT: Readonly<Record<string, readonly [seed: number, deployment: string]>> = {
   'cluster-1': [1, TWO_SYSTEMS],
   'cluster-8': [0, TWO_SYSTEMS],
-  'cluster-9': [42, SINGLE],
+  'cluster-9': [71, SINGLE],
   'cluster-11': [0, SINGLE],
   'entity-1': [0, SINGLE],
   'entity-2': [1, SINGLE],

@@ -10,7 +10,7 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: RegExp
   'queue-1': [0, /counts match|stored once/],
   'queue-2': [0, /ordering key/],
   'queue-3': [3, /uses an attempt/],
-  'queue-4': [12, /succeeded is delivered again/],
+  'queue-4': [35, /succeeded is delivered again/],
   'queue-5': [1, /maxDepth/],
   'queue-6': [1, /rate limit/],
   'queue-7': [4, /ordering key/],

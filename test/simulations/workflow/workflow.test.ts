@@ -8,10 +8,10 @@ const { default: simulation } = await import('./workflow.ts');
 /** The seed that finds each bug, if it is not 0. Later ones are tried if a change to the runtime alters the course of that run. */
 const FOUND_AT: Readonly<Record<string, number>> = {
   'workflow-1': 1,
-  'workflow-3': 1,
+  'workflow-3': 8,
   'workflow-6': 2,
-  'workflow-8': 2,
-  'workflow-10': 2,
+  'workflow-8': 19,
+  'workflow-10': 27,
 };
 const SEEDS_MAX = 48;
 

@@ -1,4 +1,5 @@
 /** Replicas that lack the memory for a checkpoint at different times. */
+import { repetitions, sweep } from '@troupe/test/repetitions';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Cluster, type ClusterOptions } from './cluster.fixture.ts';
@@ -34,7 +35,7 @@ function group(stateBytes: number, options: ClusterOptions = {}) {
 }
 
 describe.each([1_000, LARGE])('a group with a state of %i bytes', { timeout: 120_000 }, (stateBytes) => {
-  it.each([[[0]], [[3]], [[0, 1]], [[2, 3]], [[1, 2, 3]], [[0, 1, 2, 3]]])(
+  it.each(sweep([[[0]], [[3]], [[0, 1]], [[2, 3]], [[1, 2, 3]], [[0, 1, 2, 3]]]))(
     'takes checkpoints again after the replicas %j were short of memory',
     (short) => {
       const { cluster, writeMore, limitMemory, stable } = group(stateBytes);
@@ -63,7 +64,7 @@ describe.each([1_000, LARGE])('a group with a state of %i bytes', { timeout: 120
       expect(Math.max(...stable())).toBeGreaterThan(before);
     });
     return fc.assert(recovers, {
-      numRuns: 8,
+      numRuns: repetitions(8),
       examples: [
         [
           [
