@@ -18,8 +18,9 @@ const LEFT_OUT = [
   'test/raft/{groups,restored}.long.test.ts',
   'test/sim/explore-actors.long.test.ts',
   'test/snapshot/{groups,initiators,pauses,clocks-and-redelivery}.long.test.ts',
-  // Deployments of the examples.
-  'examples/{chat,conversation}/browser.long.test.ts',
+  // Deployments of the examples and the guides.
+  'test/nats/three-machines.long.test.ts',
+  'examples/{chat,conversation,playground}/browser.long.test.ts',
   'examples/webhooks/{deployment,move}.long.test.ts',
   // These download large tools.
   'test/toolchains/{jest,runtimes}.toolchain.ts',

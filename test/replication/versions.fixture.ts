@@ -60,9 +60,9 @@ export const SETUPS: readonly Setup[] = [
   ['machine', 'raft'],
   ['table', 'paxos'],
   ['machine', 'paxos'],
-  ['table', 'pbft'],
-  ['machine', 'pbft'],
   ['table', 'broadcast'],
+  ['machine', 'pbft'],
+  ['table', 'pbft'],
 ];
 
 export const membersOf = ([, engine]: Setup): string[] => [
