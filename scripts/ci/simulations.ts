@@ -88,7 +88,12 @@ const SEEDS: Readonly<Record<string, number>> = {
 };
 
 /** These shorten the search for a rare condition or an injected bug. */
-const FIRST_SEEDS: Readonly<Record<string, number>> = { raft: 269, 'stack:entity': 244, 'standalone:entity': 889 };
+const FIRST_SEEDS: Readonly<Record<string, number>> = {
+  pbft: 80,
+  raft: 269,
+  'stack:entity': 244,
+  'standalone:entity': 889,
+};
 
 /** The megabytes of the simulations that need more than the default of `troupe sim`. */
 export const MEMORY: Readonly<Record<string, number>> = { 'model:workflow-crashes': 4_096 };
