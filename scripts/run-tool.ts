@@ -10,6 +10,9 @@ export const COMPILE_CACHE = {
   NODE_COMPILE_CACHE: process.env['NODE_COMPILE_CACHE'] ?? join(tmpdir(), 'node-compile-cache'),
 };
 
+/** Makes V8 count buffers towards the limit of its heap, in place of a separate limit. The flag has its own compile cache. */
+export const FEWER_COLLECTIONS = '--external-memory-accounted-in-global-limit';
+
 /** An environment whose PATH starts with the workspace's tools, including its Node.js. */
 export const TOOL_ENV = { ...process.env, ...COMPILE_CACHE, PATH: `${BIN}${delimiter}${process.env['PATH'] ?? ''}` };
 

@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util';
 import { ROOT } from '../workspace.ts';
 import { orUsageError, selectSteps } from './selection.ts';
 import { exitOnSignals, type Output, runStep, type Step, type Tally } from './step.ts';
-import { planSteps, REPORTS, WARM_CACHE } from './steps.ts';
+import { planSteps, REPORTS, WARM_CACHES } from './steps.ts';
 import { printSummary } from './summary.ts';
 
 const HELP = `Usage: .ci/run [STEP ...] [OPTIONS]
@@ -60,7 +60,8 @@ async function runHeld(steps: Iterable<Step>): Promise<void> {
 const printHeld = (): void => void process.stdout.write(held.splice(0).join(''));
 
 exitOnSignals();
-if (positionals.length === 0 && !values.list) await runLive([WARM_CACHE]);
+if (positionals.length === 0 && !values.list) await Promise.all(WARM_CACHES.map((step) => runHeld([step])));
+printHeld();
 const plan = planSteps();
 const selected = orUsageError(() => selectSteps(Object.values(plan).flat(2), positionals));
 if (values.list) {

@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { globSync } from 'node:fs';
 import { sep } from 'node:path';
 import type { TestProjectInlineConfiguration, ViteUserConfig } from 'vitest/config';
-import { COMPILE_CACHE } from '../run-tool.ts';
+import { COMPILE_CACHE, FEWER_COLLECTIONS } from '../run-tool.ts';
 import { ROOT } from '../workspace.ts';
 
 /** Packages whose tests, outside `service/`, start no threads and never wait for real time. */
@@ -60,6 +60,17 @@ const MOCK_MODULES = [
 /** These files keep every CPU core busy. */
 const ALONE = ['test/soak/*.long.test.ts', 'test/compatibility/rolling-upgrade.long.test.ts'];
 
+/**
+ * These suites copy large buffers. By default, V8 marks its whole heap after every 64 MiB of them, which takes up to
+ * a third of a file's time. Tests of memory keep the default.
+ */
+const LARGE_BUFFERS = {
+  patterns: [
+    'test/{broadcast,compatibility,compose,dht,paxos,pbft,raft,replication,services,simulations}/**/*.test.ts',
+  ],
+  exclude: ['**/*heap*', '**/long-history.*'],
+};
+
 /** Watch mode needs the import graph, which `scripts/test/resolver.ts` hides from Vitest. */
 const IS_WATCHING = process.argv.some((argument) => ['watch', '--watch', '-w'].includes(argument));
 
@@ -105,8 +116,8 @@ export function testConfig(files: readonly string[], { isLong = false } = {}): V
   const groups = groupsOf(isLong);
   const remaining = new Set(files);
   // A file belongs to the first project that matches it.
-  const take = (patterns: readonly string[]): string[] =>
-    globSync(patterns, { cwd: ROOT })
+  const take = (patterns: readonly string[], exclude: readonly string[] = []): string[] =>
+    globSync(patterns, { cwd: ROOT, exclude })
       .map((path) => path.replaceAll(sep, '/'))
       .filter((path) => remaining.delete(path));
   const mocks = { test: { ...common, ...groups.threaded, name: 'mocks', include: take(MOCK_MODULES) } };
@@ -114,6 +125,12 @@ export function testConfig(files: readonly string[], { isLong = false } = {}): V
     { name: 'alone', include: take(ALONE), ...groups.alone },
     { name: 'isolated', include: take(OWN_PROCESS), ...groups.threaded, isolate: true },
     { name: 'single-threaded', include: take(SINGLE_THREADED), ...groups.singleThreaded },
+    {
+      name: 'services',
+      include: take(LARGE_BUFFERS.patterns, LARGE_BUFFERS.exclude),
+      ...groups.threaded,
+      execArgv: [FEWER_COLLECTIONS],
+    },
     { name: 'suites', include: take(['test/**/*.test.ts']), ...groups.threaded },
     { name: 'modules', include: [...remaining], ...groups.threaded },
   ].map(

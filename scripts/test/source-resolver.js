@@ -1,6 +1,6 @@
 /**
  * Resolves imports within the packages without reading the file system, which takes a third of a program's start-up
- * time. The programs that tests start preload it. The examples and the toolchain tests run without it.
+ * time. The programs that tests and CI start preload it. The tour and the toolchain tests run without it.
  */
 import { registerHooks } from 'node:module';
 
