@@ -1,7 +1,7 @@
 /**
  * `npm run test:long`: the `*.long.test.ts` files. With `TROUPE_LONG=short`, as in CI, the tests that have a size run a
- * small one. The full form also runs the fast tests that use `test/repetitions.ts`
- * or the tag `full`.
+ * small one. The full form also runs the fast tests that use `test/repetitions.ts`,
+ * a matrix or the tag `full`.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,7 +23,7 @@ else process.env['TROUPE_LONG'] = 'full';
 
 const isNamed = (path: string): boolean => process.argv.some((argument) => argument.endsWith(path));
 const hasFullForm = (path: string): boolean =>
-  /\/repetitions(\.ts)?';|tags: 'full'/.test(readFileSync(join(ROOT, path), 'utf8'));
+  /\/(repetitions|matrix|scenarios)(\.ts)?';|tags: 'full'/.test(readFileSync(join(ROOT, path), 'utf8'));
 const fast = listTests('quick', 'integration').filter((path) => isNamed(path) || (!isShort && hasFullForm(path)));
 
 export default testConfig([...listTests('long'), ...fast], { isLong: true });

@@ -3,7 +3,10 @@
  * `npm run test:long` also runs every test file that imports this module, with all of them.
  */
 
-const IS_FULL = process.env['TROUPE_LONG'] === 'full';
+export const IS_FULL = process.env['TROUPE_LONG'] === 'full';
+
+/** The note of a test that skips itself outside the full form. CI does not list such tests. */
+export const ONLY_IN_FULL = 'only with TROUPE_LONG=full';
 
 /** Returns the number of seeds or random cases to run: `full`, or a quarter of it in `npm test`. */
 export function repetitions(full: number): number {

@@ -13,16 +13,14 @@ const REPEATS_FROM = 4;
 /** Returns the first problem. */
 async function check(simulation: string): Promise<string | undefined> {
   const runnable = await load({ simulation });
-  const { from, count, max } = seedsOf(simulation);
-  const missing = new Set(runnable.sometimes);
-  for (let seed = from; seed < from + (missing.size > 0 ? max : count); seed++) {
-    const { violation, reached, hash } = await runnable.run(chooserOf(seed, 'mixed'));
+  const { from, count } = seedsOf(simulation);
+  for (let seed = from; seed < from + count; seed++) {
+    const { violation, hash } = await runnable.run(chooserOf(seed, 'mixed'));
     if (violation !== undefined) return `--seed ${seed} fails '${violation.property}': ${violation.message}`;
     if (seed === from && count >= REPEATS_FROM && (await runnable.run(chooserOf(seed, 'mixed'))).hash !== hash)
       return `--seed ${seed} is not deterministic.`;
-    for (const condition of reached) missing.delete(condition);
   }
-  return missing.size > 0 ? `--seeds ${max} never reached: ${[...missing].join('; ')}.` : undefined;
+  return undefined;
 }
 
 // Installing the guards for each run would discard optimized code.

@@ -1,10 +1,12 @@
 /**
- * A step of CI. Runs seeds of `stack`, `standalone` and `replacement` for each service, and checks that they find every
- * injected bug. All seeds share this thread, because starting a simulator costs more than a few seeds.
+ * A step of CI and of a release. Runs seeds of `stack`, `standalone` and `replacement` for each service. All seeds share
+ * this thread, because starting a simulator costs more than a few seeds. Arguments such as `stack` or `stack:cache`
+ * select simulations.
  *
- * No seed has to keep its course. A service's seeds continue until its `sometimes` conditions are reached, and they
- * include the seeds that find its bugs. Arguments such as `stack` or `stack:cache` select simulations.
+ * With `--lane core` or `--lane experimental`, as in CI, it runs only the first seeds of that lane's services. Otherwise
+ * a service's seeds continue until its `sometimes` conditions are reached, and until they have found its injected bugs.
  */
+import { parseArgs } from 'node:util';
 import { guardCores } from '../../packages/testing/sim/src/guards/core-code.ts';
 import { type ProcessRunOutcome, runProcesses } from '../../packages/testing/sim/src/index.ts';
 import { chooserOf } from '../../packages/testing/sim/src/run/strategy.ts';
@@ -13,18 +15,20 @@ import type { ServiceBug } from '../../test/simulations/stack/method.bug.ts';
 import { bugs as replacementBugs } from '../../test/simulations/stack/replacement.bug.ts';
 import { bugs as stackBugs } from '../../test/simulations/stack/stack.bug.ts';
 import { bugs as standaloneBugs } from '../../test/simulations/stack/standalone.bug.ts';
+import { laneOf } from './lanes.ts';
 import { SERVICE_SEEDS, seedsOf } from './simulations.ts';
 
+const { values, positionals: selected } = parseArgs({ allowPositionals: true, options: { lane: { type: 'string' } } });
+const isFull = values.lane === undefined;
+
 // Some bugs mutate the services as they load.
-for (const bug of [...stackBugs, ...standaloneBugs, ...replacementBugs]) bug.prepare?.();
+if (isFull) for (const bug of [...stackBugs, ...standaloneBugs, ...replacementBugs]) bug.prepare?.();
 const { MISTAKE_CONDITIONS } = await import('../../test/simulations/stack/mistakes.ts');
 const replacement = await import('../../test/simulations/stack/replacement.ts');
 const stack = await import('../../test/simulations/stack/stack.ts');
 const standalone = await import('../../test/simulations/stack/standalone.ts');
 
 const { count: SEEDS_MIN, max: SEEDS_MAX } = SERVICE_SEEDS;
-
-const selected = process.argv.slice(2);
 
 function fail(message: string): void {
   console.error(message);
@@ -62,8 +66,8 @@ async function check(
   const first = name.includes(':') ? seedsOf(name).from : 0;
   const cpu = process.cpuUsage();
   const seeds = new Set(Array.from({ length: SEEDS_MIN }, (_, index) => first + index));
-  for (const bug of bugs) seeds.add(await findBug(simulation, bug, first));
-  const missing = (): string[] => required.filter((condition) => !reached.has(condition));
+  if (isFull) for (const bug of bugs) seeds.add(await findBug(simulation, bug, first));
+  const missing = (): string[] => (isFull ? required.filter((condition) => !reached.has(condition)) : []);
   const runSeed = async (seed: number): Promise<void> => {
     const { violation, ...outcome } = await run(simulation, seed);
     if (violation !== undefined)
@@ -82,8 +86,9 @@ async function check(
   console.log(`${name}: seeds ${[...seeds].join(', ')} (${Math.round(process.cpuUsage(cpu).user / 1e6)} CPU seconds)`);
 }
 
-const isSelected = (...names: string[]): boolean =>
-  selected.length === 0 || names.some((name) => selected.includes(name));
+const isSelected = (name: string): boolean =>
+  (isFull || laneOf(name) === values.lane) &&
+  (selected.length === 0 || selected.some((each) => name === each || name.startsWith(`${each}:`)));
 
 // Installing the guards for each run would discard optimized code.
 guardCores();
@@ -99,7 +104,7 @@ for (const [{ default: whole, focused }, bugs] of [
     ([name]) => !MISTAKE_CONDITIONS.includes(name) && !focused.some(({ sometimes }) => sometimes?.[name]),
   );
   const reached = new Set<string>();
-  for (const simulation of focused.filter(({ name }) => isSelected(whole.name, name))) {
+  for (const simulation of focused.filter(({ name }) => isSelected(name))) {
     const { name, sometimes = {} } = simulation;
     const own = bugs.filter((bug) => nameOf(bug) === name);
     const watched = { ...simulation, sometimes: { ...sometimes, ...Object.fromEntries(general) } };

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 
 /**
- * The seeds that CI runs. Each count takes a few seconds of CPU time. A change to the simulated code changes the
- * course of its seeds, so a simulation continues beyond its count until it has reached every `sometimes` condition.
+ * The seeds that CI runs. Each count takes a few seconds of CPU time. A release runs more seeds, and requires every
+ * `sometimes` condition.
  */
 const SEEDS: Readonly<Record<string, number>> = {
   broadcast: 80,
@@ -106,7 +106,7 @@ export const IN_ONE_THREAD: readonly string[] = Object.keys(SEEDS).filter((name)
 /** `service-seeds.ts` runs these simulations, with seeds for each service. */
 export const BY_SERVICE: readonly string[] = ['stack', 'standalone', 'replacement'];
 
-/** A condition that this multiple of the seeds does not reach fails CI. Make such a condition more likely. */
+/** A release runs this multiple of the seeds. */
 const EXTENSION_MAX = 20;
 
 const PACKAGED_SEEDS_DEFAULT = 20;
@@ -126,6 +126,6 @@ export function seedsOf(simulation: string): { from: number; count: number; max:
 
 /** Returns the options of `troupe sim` for a packaged simulation or the path of an example's. */
 export function seedOptions(simulation: string): string[] {
-  const { from, count, max } = seedsOf(simulation);
-  return ['--from', `${from}`, '--seeds', `${count}`, '--max-seeds', `${max}`, '--strict'];
+  const { from, count } = seedsOf(simulation);
+  return ['--from', `${from}`, '--seeds', `${count}`];
 }

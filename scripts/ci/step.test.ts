@@ -78,17 +78,17 @@ describe('a step of CI', () => {
 
 describe('the steps of CI', () => {
   it('are every check, the tests, the packages, and every benchmark suite', () => {
-    const steps = Object.values(planSteps(false)).flat(2) as Step[];
+    const steps = Object.values(planSteps({ hasNats: false })).flat(2) as Step[];
     const names = steps.map((step) => step.name);
     // A time limit would make the seeds that run depend on the machine.
     expect(names.filter((name) => name.includes('--seconds'))).toEqual([]);
-    expect(names).toContain('troupe sim commit --from 0 --seeds 500 --max-seeds 10000 --strict');
+    expect(names).toContain('troupe sim commit --from 0 --seeds 500');
     expect(names).toEqual(expect.arrayContaining(['verify: types', 'verify: layering', 'verify: hygiene', 'tests']));
     const benchmarks = steps.find(({ name }) => name === 'benchmarks')?.command;
     expect(benchmarks).toEqual(expect.arrayContaining(['local', 'threads', 'codec', '--first', '--quick']));
     expect(steps.flatMap(({ name, missing }) => (missing === undefined ? [] : name))).toEqual([
       'example: cluster',
-      'example: operations',
+      'experimental: example: operations',
       'example: rolling-upgrade',
       'benchmark: cluster',
     ]);
@@ -97,7 +97,7 @@ describe('the steps of CI', () => {
     );
     // A step that waits in real time could time out at a low priority.
     const background = steps.filter((step) => step.isBackground).map((step) => step.name);
-    expect(background).toEqual(names.filter((name) => /^(verify:|troupe|build|pack,) /.test(name)));
+    expect(background).toEqual(names.filter((name) => /^(verify:|(experimental: )?troupe|build|pack,) /.test(name)));
     expect(new Set(names).size).toBe(names.length);
   });
 
@@ -108,6 +108,10 @@ describe('the steps of CI', () => {
       expect.arrayContaining([...listTests('long', 'integration'), 'test', 'test:integration', 'test:toolchains']),
     );
     expect(args.filter((argument) => /^--(tags-filter|max-states|first|orders)/.test(argument))).toEqual([]);
+    const simulations = steps.filter(({ command }) => command[2] === 'sim');
+    expect(simulations).not.toEqual([]);
+    expect(simulations.filter(({ command }) => !command.includes('--strict'))).toEqual([]);
+    expect(args).not.toContain('--lane');
     expect(steps.filter(({ env }) => env?.['TROUPE_LONG'] === 'short')).toEqual([]);
     expect(new Set(steps.map(({ name }) => name)).size).toBe(steps.length);
   });

@@ -1,7 +1,8 @@
 import { spawn } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { TOOL_ENV } from '../run-tool.ts';
+import { cpuSecondsOfChildren } from '../test/cpu-time.ts';
 import { ROOT } from '../workspace.ts';
 import { type Failure, Tail } from './failure.ts';
 
@@ -29,6 +30,8 @@ export interface Step {
   readonly needs?: string;
   /** The only test files that the step reads. Without this list, it may read all of them. */
   readonly tests?: readonly string[];
+  /** The test files whose recorded times add up to the step's. Without this list, the step has a time of its own. */
+  readonly timedFiles?: readonly string[];
   /** Runs the step at a low priority, so that it uses the CPU time that other steps leave idle. */
   readonly isBackground?: boolean;
   /** In a release, the step runs after all others have finished. */
@@ -41,7 +44,11 @@ export interface Step {
 export type Output = (text: string) => void;
 
 /** Runs one step. It fails on a nonzero exit code, a signal or a timeout. */
-export async function runStep(step: Step, output: Output = (text) => void process.stdout.write(text)): Promise<Tally> {
+export async function runStep(
+  step: Step,
+  output: Output = (text) => void process.stdout.write(text),
+  onCpuTime?: (seconds: number) => void,
+): Promise<Tally> {
   const { name, count } = step;
   output(`\n=== ${name}\n`);
   if (step.missing !== undefined) {
@@ -55,7 +62,9 @@ export async function runStep(step: Step, output: Output = (text) => void proces
     tail.add(text);
     output(text);
   });
-  const cpu = describeCpuTime();
+  const cpuSeconds = takeCpuSeconds();
+  onCpuTime?.(cpuSeconds);
+  const cpu = cpuSeconds < 1 ? '' : `, ${Math.round(cpuSeconds)} CPU s`;
   const tally = tallyOf(end, tail.read(), count?.());
   const seconds = ((performance.now() - start) / 1000).toFixed(1);
   const failed = tally.failures.length;
@@ -92,6 +101,8 @@ export function tallyOf(end: string | undefined, tail: string, counted: Tally | 
  */
 function run({ command, timeoutSeconds, env, isBackground }: Step, output: Output): Promise<string | undefined> {
   const [program, ...args] = isBackground ? (['nice', '-n', BACKGROUND_NICENESS, ...command] as const) : command;
+  // Programs that have ended outside a step do not count towards it.
+  if (running++ === 0) takeCpuSeconds();
   const child = spawn(program, args, {
     cwd: ROOT,
     env: { ...TOOL_ENV, ...env },
@@ -129,6 +140,7 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
       grace = setTimeout(() => [child.stdout, child.stderr].forEach((stream) => void stream.destroy()), GRACE_MS);
     });
     child.once('close', (code, signal) => {
+      running--;
       process.off('exit', kill);
       clearTimeout(grace);
       const failure = code === 0 ? undefined : `exit ${code ?? signal}`;
@@ -137,21 +149,14 @@ function run({ command, timeoutSeconds, env, isBackground }: Step, output: Outpu
   });
 }
 
-/** Returns the CPU seconds of all child processes that have ended. Only Linux reports them. */
-function cpuTimeOfChildren(): number {
-  if (process.platform !== 'linux') return 0;
-  const fields = readFileSync('/proc/self/stat', 'utf8').replace(/^.*\) /, '');
-  const [user, system] = fields.split(' ').slice(13);
-  return (Number(user) + Number(system)) / 100;
-}
+let running = 0;
+let countedCpuSeconds = cpuSecondsOfChildren();
 
-let reportedCpuTime = cpuTimeOfChildren();
-
-/** Describes the CPU time of the child processes that have ended since the last call. */
-function describeCpuTime(): string {
-  const seconds = cpuTimeOfChildren() - reportedCpuTime;
-  reportedCpuTime += seconds;
-  return seconds < 1 ? '' : `, ${Math.round(seconds)} CPU s`;
+/** Returns the CPU time of the child processes that have ended since the last call. */
+function takeCpuSeconds(): number {
+  const seconds = cpuSecondsOfChildren() - countedCpuSeconds;
+  countedCpuSeconds += seconds;
+  return seconds;
 }
 
 /** Each step is a session. With autogroups, Linux shares CPU time equally between sessions, whatever `nice` requests. */

@@ -5,6 +5,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, relative } from 'node:path';
 import type { Reporter, TestCase, TestModule, TestSuite } from 'vitest/node';
+import { ONLY_IN_FULL } from '../../test/repetitions.ts';
 import type { Failure } from './failure.ts';
 
 export const REPORT_VARIABLE = 'TROUPE_TEST_REPORT';
@@ -47,7 +48,8 @@ export default class TestReporter implements Reporter {
     const result = test.result();
     const name = `${this.fileOf(test.module)} > ${test.fullName}`;
     if (result.state === 'passed') this.passed++;
-    if (result.state === 'skipped') this.skipped.push(name);
+    const isLeftToRelease = test.tags.includes('full') || (result.state === 'skipped' && result.note === ONLY_IN_FULL);
+    if (result.state === 'skipped' && !isLeftToRelease) this.skipped.push(name);
     if (result.state === 'failed') this.fail(name, result.errors);
   }
 

@@ -1,10 +1,15 @@
-/** The fixed set of test files that CI runs. `npm run test:long` and `npm run test:toolchains` have the others. */
+/** The fixed set of test files that CI runs. `npm run test:release` also runs the others. */
 import { matchesGlob } from 'node:path';
 import { listTests, type Tier } from '../test/tiers.ts';
+import { type Lane, laneOf } from './lanes.ts';
 
 /** Other steps of CI, or faster tests, cover the same features. */
 const LEFT_OUT = [
-  // Long runs of seeds. CI runs `troupe sim` on each protocol, and one seed for each injected bug.
+  // Searches for injected bugs, which test the simulations and not the product.
+  'test/simulations/{broadcast/bugs,paxos/paxos-members}.test.ts',
+  'test/simulations/{durable,pbft-members,pbft-parties,queue,rollout,workflow}/*.test.ts',
+  'examples/{checkpoint,shop,webhooks}/simulation.test.ts',
+  // Long runs of seeds. CI runs `troupe sim` on each protocol.
   '{test/simulations,packages/*/*/src/sim,packages/more-protocols/broadcast}/**/*.long.test.ts',
   'packages/testing/sim/src/{world,explore,actors/guarantees}/**/*.long.test.ts',
   'packages/tools/cli/src/explore.long.test.ts',
@@ -26,12 +31,7 @@ const LEFT_OUT = [
   'test/toolchains/{jest,runtimes}.toolchain.ts',
 ];
 
-const EXPERIMENTAL = /^(packages\/applications|test\/(durable|entity|langgraph|queue|web|workflow))\//;
-
-export function testsInCi(tier: Tier): { readonly core: string[]; readonly experimental: string[] } {
+export function testsInCi(tier: Tier): Record<Lane, string[]> {
   const files = listTests(tier).filter((path) => !LEFT_OUT.some((pattern) => matchesGlob(path, pattern)));
-  return {
-    core: files.filter((path) => !EXPERIMENTAL.test(path)),
-    experimental: files.filter((path) => EXPERIMENTAL.test(path)),
-  };
+  return { core: [], experimental: [], ...Object.groupBy(files, laneOf) };
 }

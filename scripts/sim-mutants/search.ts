@@ -29,7 +29,7 @@ export type Seed = Omit<Request, 'active'>;
 export interface Progress {
   readonly mutants: readonly Mutant[];
   /** The finished seeds of each simulation, and the `sometimes` conditions that none of them has reached. */
-  readonly simulations: Record<string, { readonly seeds: number[]; missing?: readonly string[] }>;
+  readonly simulations: Record<string, { readonly seeds: number[] }>;
   /** The seeds that fail without a mutation. */
   readonly broken: Failure[];
 }
@@ -83,8 +83,8 @@ export class Search {
     const { mutants, simulations } = this.#progress;
     const names = mutants.flatMap(({ file, searches }) => (searches ? Object.keys(searches) : simulationsOf(file)));
     const turns = [...new Set(names)].flatMap((simulation) => {
-      const { from, count, max } = seedsOf(simulation);
-      const length = Math.max(max, ...mutants.map(({ searches }) => searches?.[simulation] ?? 0));
+      const { from, count } = seedsOf(simulation);
+      const length = Math.max(count, ...mutants.map(({ searches }) => searches?.[simulation] ?? 0));
       const delay = /^(model|dht|entity):/.test(simulation) ? 0 : 1;
       return Array.from({ length }, (_, index) => ({
         simulation,
@@ -99,10 +99,9 @@ export class Search {
   }
 
   #survivorsFor({ simulation, seed }: Seed): number[] {
-    const { from, count, max } = seedsOf(simulation);
-    const countInCi = this.#progress.simulations[simulation]?.missing?.length ? max : count;
+    const { from, count } = seedsOf(simulation);
     return this.#progress.mutants.flatMap(({ file, searches, caught }, index) => {
-      const limit = searches ? (searches[simulation] ?? 0) : simulationsOf(file).includes(simulation) ? countInCi : 0;
+      const limit = searches ? (searches[simulation] ?? 0) : simulationsOf(file).includes(simulation) ? count : 0;
       return caught === undefined && seed - from < limit ? [index] : [];
     });
   }
@@ -122,7 +121,6 @@ export class Search {
     else this.#progress.broken.push({ ...seed, failure: baseline.failure });
     const done = this.#progress.simulations[seed.simulation] as Progress['simulations'][string];
     done.seeds.push(seed.seed);
-    done.missing = baseline.missing.filter((condition) => done.missing?.includes(condition) ?? true);
   }
 
   async #runMutants(simulator: Simulator, seed: Seed, baseline: Reply): Promise<void> {

@@ -8,7 +8,7 @@ const STALL_SECONDS = 60;
 /** So is a mutant that takes this much longer than its seed did without it. */
 const SLOWDOWN = { factor: 20, seconds: 4 };
 const RESOURCE_LIMITS = { maxYoungGenerationSizeMb: 192, maxOldGenerationSizeMb: 2_048 };
-const CRASHED = { hash: '', missing: [], reached: [], changed: [], changedOnLoad: [] };
+const CRASHED = { hash: '', reached: [], changed: [], changedOnLoad: [] };
 
 export class Simulator {
   readonly #setup: Setup;

@@ -21,8 +21,6 @@ export interface Reply {
   /** The violated property, with its message from the second line on. */
   readonly failure: string | undefined;
   readonly hash: string;
-  /** The `sometimes` conditions that the seed has not reached. */
-  readonly missing: readonly string[];
   readonly reached: readonly number[];
   readonly changed: readonly number[];
   /** The mutants that would have changed something while the modules of a simulation loaded. */
@@ -51,11 +49,10 @@ async function run({ simulation, seed, active }: Request): Promise<Reply> {
   runnables.set(simulation, runnable);
   for (const mutant of switches.changed) changedOnLoad.add(mutant);
   switches.reset(active);
-  const { violation, hash, reached } = await runnable.run(chooserOf(seed, 'mixed'));
+  const { violation, hash } = await runnable.run(chooserOf(seed, 'mixed'));
   return {
     failure: violation && `${violation.property}\n${violation.message}`,
     hash,
-    missing: runnable.sometimes.filter((condition) => !reached.includes(condition)),
     reached: [...switches.reached],
     changed: [...switches.changed],
     changedOnLoad: [...changedOnLoad],

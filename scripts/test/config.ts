@@ -88,7 +88,9 @@ const groupsOf = (isLong: boolean) =>
 /** No test asserts speed. This limit only ends a test that hangs, so it is generous enough for a loaded machine. */
 const TIMEOUT_MILLISECONDS = 300_000;
 
-export const TAGS = [{ name: 'full', description: 'Slow. CI leaves it to npm run test:long.' }];
+const CPU_TIME = 'scripts/test/cpu-time.setup.js';
+
+export const TAGS = [{ name: 'full', description: 'Slow. CI and npm test leave it to npm run test:long.' }];
 
 /**
  * Returns a configuration with one project for each way to run a file.
@@ -97,6 +99,8 @@ export const TAGS = [{ name: 'full', description: 'Slow. CI leaves it to npm run
  * @param isLong whether these are the long tests, of which every file gets a process of its own
  */
 export function testConfig(files: readonly string[], { isLong = false } = {}): ViteUserConfig {
+  // Only the full form draws a new seed, so that CI cannot fail without a change.
+  if (process.env['TROUPE_LONG'] !== 'full') process.env['TROUPE_PROPERTY_SEED'] ??= '1';
   // Printed before any test runs, because a test that hangs prints nothing.
   if (process.env['TROUPE_PROPERTY_SEED'] === undefined) {
     process.env['TROUPE_PROPERTY_SEED'] = String(randomInt(2 ** 31));
@@ -108,7 +112,7 @@ export function testConfig(files: readonly string[], { isLong = false } = {}): V
     environment: 'node',
     // Tests that start worker threads need a process of their own.
     pool: 'forks',
-    setupFiles: ['test/properties.setup.ts'],
+    setupFiles: [CPU_TIME, 'test/properties.setup.ts'],
     testTimeout: TIMEOUT_MILLISECONDS,
     hookTimeout: TIMEOUT_MILLISECONDS,
     tags: TAGS,
@@ -139,7 +143,7 @@ export function testConfig(files: readonly string[], { isLong = false } = {}): V
         ...common,
         isolate: isLong || IS_WATCHING,
         ...project,
-        ...(IS_WATCHING ? {} : { setupFiles: ['scripts/test/file.setup.js'] }),
+        ...(IS_WATCHING ? {} : { setupFiles: [CPU_TIME, 'scripts/test/file.setup.js'] }),
         experimental: { viteModuleRunner: false, nodeLoader: false },
       },
     }),

@@ -16,5 +16,5 @@ const reporters = given.some((argument) => argument.startsWith('--reporter')) ? 
 const shared = SHARED_SUITES.flatMap((suite) => readSources(`test/${suite}`));
 const { tier, runs } = planCommand(given, readPackageFolders(), shared);
 Object.assign(TOOL_ENV, { TROUPE_TIER: tier });
-for (const args of runs)
-  if (!(await runTool([...VITEST, ...args, ...reporters, '--reporter=./scripts/test/times.ts']))) process.exitCode = 1;
+const tags = tier === 'quick' && process.env['TROUPE_LONG'] !== 'full' ? ['--tags-filter=!full'] : [];
+for (const args of runs) if (!(await runTool([...VITEST, ...args, ...tags, ...reporters]))) process.exitCode = 1;

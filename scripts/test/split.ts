@@ -1,4 +1,4 @@
-/** `npm run test:split [-- SECONDS]`: rewrites the list of integration tests from the times of the latest runs. */
+/** `npm run test:split [-- SECONDS]`: rewrites the list of integration tests from the recorded times. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { ROOT } from '../workspace.ts';
@@ -11,7 +11,7 @@ if (limit !== undefined && !(Number(limit) > 0)) {
   process.exit(2);
 }
 const files = listTests('quick', 'integration');
-const times = readTimes();
+const times = Object.fromEntries(Object.entries(readTimes().files).map(([path, [elapsed]]) => [path, elapsed]));
 const split = (secondsMax: number): string[] => splitTests(files, INTEGRATION, times, secondsMax);
 
 function describe(integration: readonly string[]): string {
@@ -24,7 +24,7 @@ console.log(
   `${files.filter((path) => path in times).length} of ${files.length} files have a time. Others do not move.`,
 );
 console.log(`Currently, ${describe(INTEGRATION)}.`);
-for (const seconds of limit === undefined ? [1, 1.5, 2, 2.5, 3, 4, 5] : [Number(limit)])
+for (const seconds of limit === undefined ? [0.5, 1, 1.5, 2, 3] : [Number(limit)])
   console.log(`With a limit of ${seconds} s, ${describe(split(seconds))}.`);
 if (limit === undefined) console.log('To apply a limit, run npm run test:split -- SECONDS.');
 else writeFileSync(join(ROOT, INTEGRATION_PATH), `${JSON.stringify(split(Number(limit)), undefined, 2)}\n`);

@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
-import { checkTiers, listTests, slowTests, splitTests } from './tiers.ts';
+import { checkTiers, listTests, splitTests } from './tiers.ts';
 
 const SERVICES = 'test/services/threads.test.ts';
 
-it('moves slow files out of npm test, but keeps every package and the services', () => {
+it('moves slow files out of npm test, but keeps every core package and the services', () => {
   const times = { 'packages/a/src/slow': 9, 'test/a/fastest': 5, 'test/services/quick': 1, [SERVICES]: 60 };
   const files = [...Object.keys(times), 'test/services/new', 'test/services/not-run'];
   const before = ['test/services/quick', 'test/services/not-run', 'test/services/deleted'];
   expect(splitTests(files, before, times, 3)).toEqual(['packages/a/src/slow', 'test/services/not-run']);
 });
 
-it('names the slow files of npm test that a split would move', () => {
-  const times = { 'test/a/quick': 1, 'test/a/slow': 6, 'test/a/slower': 9, 'test/a/listed': 20, [SERVICES]: 60 };
-  expect(slowTests(Object.keys(times), ['test/a/listed'], times, 5)).toEqual(['test/a/slower', 'test/a/slow']);
+it('keeps no slow file for an experimental package', () => {
+  const times = { 'test/queue/only': 2, 'test/raft/only': 2 };
+  expect(splitTests(Object.keys(times), [], times, 1)).toEqual(['test/queue/only']);
 });
 
 it('reports a stale entry, and a list that leaves out a package or the services', () => {

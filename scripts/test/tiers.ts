@@ -1,6 +1,7 @@
 /** Which command runs a test file. A file is part of `npm test` unless it is long or is listed as an integration test. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { laneOf } from '../ci/lanes.ts';
 import type { Finding } from '../verify/finding.ts';
 import { ROOT, readJson, splitSourcePath } from '../workspace.ts';
 
@@ -37,7 +38,7 @@ function testsBelow(folder: string): string[] {
 
 /**
  * Returns the new list of integration tests: the files that took more than `secondsMax`, except the fastest of each
- * package. A file without a time keeps its tier.
+ * package of the core. A file without a time keeps its tier.
  */
 export function splitTests(
   files: readonly string[],
@@ -47,27 +48,15 @@ export function splitTests(
 ): string[] {
   const secondsOf = (path: string): number => times[path] ?? (integration.includes(path) ? Number.MAX_VALUE : 0);
   const fastestFirst = files.toSorted((a, b) => secondsOf(a) - secondsOf(b));
-  const kept = [...ALWAYS_QUICK, ...[...byPackage(fastestFirst).values()].map(([fastest]) => fastest)];
+  const kept = [...ALWAYS_QUICK, ...[...byCorePackage(fastestFirst).values()].map(([fastest]) => fastest)];
   return files.filter((path) => secondsOf(path) > secondsMax && !kept.includes(path));
 }
 
-/** Returns the files of `npm test` that took more than `secondsMax` and that a split would move, the slowest first. */
-export function slowTests(
-  files: readonly string[],
-  integration: readonly string[],
-  times: TestTimes,
-  secondsMax: number,
-): string[] {
-  return splitTests(files, integration, times, secondsMax)
-    .filter((path) => !integration.includes(path))
-    .sort((a, b) => (times[b] ?? 0) - (times[a] ?? 0));
-}
-
-/** Reports stale entries in the list of integration tests, and packages that `npm test` would leave out. */
+/** Reports stale entries in the list of integration tests, and core packages that `npm test` would leave out. */
 export function checkTiers(files: readonly string[], integration: readonly string[] = INTEGRATION): Finding[] {
   const quick = files.filter((path) => !integration.includes(path));
-  const tested = byPackage(quick);
-  const untested = [...byPackage(files).keys()].filter((id) => !tested.has(id));
+  const tested = byCorePackage(quick);
+  const untested = [...byCorePackage(files).keys()].filter((id) => !tested.has(id));
   const missing = [...untested, ...ALWAYS_QUICK.filter((path) => !quick.includes(path))];
   return [
     ...integration
@@ -78,6 +67,7 @@ export function checkTiers(files: readonly string[], integration: readonly strin
 }
 
 /** Shared suites, examples, benchmarks and scripts each count as a package. */
-function byPackage(files: readonly string[]): Map<string | undefined, string[]> {
-  return Map.groupBy(files, (path) => splitSourcePath(path)?.id ?? path.replace(/^test\//, '').split('/')[0]);
+function byCorePackage(files: readonly string[]): Map<string | undefined, string[]> {
+  const core = files.filter((path) => laneOf(path) === 'core');
+  return Map.groupBy(core, (path) => splitSourcePath(path)?.id ?? path.replace(/^test\//, '').split('/')[0]);
 }

@@ -3,8 +3,11 @@ import { createSystem } from 'troupe';
 import { nats } from 'troupe/nats';
 import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Handle, protocols } from './protocols.fixture.ts';
+
+sampleMatrix();
 
 type World = ProcessWorld<Record<string, Handle>, undefined>;
 

@@ -5,10 +5,13 @@ import { durableCausal } from 'troupe/broadcast';
 import { defineProtocol, defineReplicated, protocol, replicated } from 'troupe/compose';
 import * as pbft from 'troupe/pbft';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { healthOf, mainOf, simulate, startError, use, type World } from '../services/fixtures/simulated.ts';
 import type { Any } from '../services/fixtures/subjects.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { metaOf } from './fixtures/builds.ts';
+
+sampleMatrix();
 
 interface Build {
   readonly fee: number;

@@ -1,8 +1,11 @@
 /** A periodic snapshot that omits a field is noticed, and a crash does not lose that field. */
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { sweep } from '../repetitions.ts';
 import { simulateProcesses } from '../simulate.ts';
 import { type Any, INTERVAL, mainOf, type Program } from './correct-programs.fixture.ts';
+
+sampleMatrix();
 
 const BANNED = -1;
 

@@ -1,7 +1,10 @@
 /** Ranges of several pages, long histories and kept results of the key-value store. */
 import { createSystem } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { storeOn } from './key-value-ranges.fixture.ts';
+
+sampleMatrix();
 
 const PATIENT = { timeout: 60_000 };
 const inline = () => createSystem({ nodes: 'inline', handleSigterm: false, logLevel: 'error' });

@@ -2,8 +2,11 @@
 import type { HeldLease, KeyValueStore } from 'troupe/raft';
 import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Engine, mainOf, processes } from './key-value.fixture.ts';
+
+sampleMatrix();
 
 type World = ProcessWorld<Record<string, KeyValueStore>>;
 

@@ -2,6 +2,7 @@
 import { currentDisk } from '@troupe/service-kit';
 import { durableCausal, durableFifo } from 'troupe/broadcast';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { sweep } from '../repetitions.ts';
 import type { World } from '../services/fixtures/simulated.ts';
 import {
@@ -15,6 +16,8 @@ import {
   totalAt,
   withFee,
 } from './fixtures/unordered-bank.ts';
+
+sampleMatrix();
 
 describe.each([
   ['causal', durableCausal],

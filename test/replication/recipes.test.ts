@@ -7,8 +7,11 @@ import { ticks } from 'troupe/protocol';
 import type { KeyValueCondition, KeyValueStore } from 'troupe/raft';
 import type { ProcessWorld } from 'troupe/sim';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Engine, HISTORY, mainOf, processes } from './key-value.fixture.ts';
+
+sampleMatrix();
 
 type World = ProcessWorld<Record<string, KeyValueStore>>;
 type Term = { readonly fence: KeyValueCondition & { readonly revision: number }; readonly signal: AbortSignal };

@@ -1,9 +1,12 @@
 /** A member that lacks the memory to check a snapshot keeps its log and its state. The tests replace the gauge of its host. */
 import { defineActor, type System } from 'troupe';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { sweep } from '../repetitions.ts';
 import { simulateProcesses } from '../simulate.ts';
 import { type Any, INTERVAL, mainOf, type Program } from './correct-programs.fixture.ts';
+
+sampleMatrix();
 
 const BANNED = -1;
 const MIB = 2 ** 20;

@@ -7,8 +7,11 @@ import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { sampleMatrix } from '../matrix.ts';
 import { replicas } from '../simulate.ts';
 import { until } from '../until.ts';
+
+sampleMatrix();
 
 const keys = deriveKeys({ nodes: [...'abcd'] }, 'test');
 const newSystem = () => createSystem({ nodes: 'inline', logLevel: 'fatal' });

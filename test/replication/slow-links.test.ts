@@ -3,6 +3,9 @@ import { multiPaxos } from '@troupe/paxos/service';
 import { type Core, CoreDriver, type NodeId, nodeId } from 'troupe/protocol';
 import { raft } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
+
+sampleMatrix();
 
 const NODES = ['n1', 'n2', 'n3'].map(nodeId);
 const MB = 1_000_000;

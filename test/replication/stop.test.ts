@@ -1,8 +1,11 @@
 import { plainFromBytes, plainToBytes, type RaftHandle } from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { ENGINES, type Machine, mainOf } from './stop.fixture.ts';
 import { processes, replicaOf } from './stop-processes.fixture.ts';
+
+sampleMatrix();
 
 const toJson = (value: unknown): Uint8Array => Buffer.from(JSON.stringify(value));
 const fromJson = (bytes: Uint8Array) => JSON.parse(Buffer.from(bytes).toString());

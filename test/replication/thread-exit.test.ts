@@ -5,8 +5,11 @@ import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import type { ProcessRunOutcome, ProcessWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { allUp, replicas, simulateProcesses } from '../simulate.ts';
 import { type Handle, PaxosList1, PbftList1, RaftList1 } from './protocols.fixture.ts';
+
+sampleMatrix();
 
 type Where = { nodes: string[] } | { processes: string[]; node: string };
 type Running = { readonly system: System; readonly handle: Handle };

@@ -3,6 +3,7 @@ import { currentDisk } from '@troupe/service-kit';
 import { registerClass } from 'troupe';
 import { durableCausal, durableFifo } from 'troupe/broadcast';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../matrix.ts';
 import { repetitions } from '../repetitions.ts';
 import { healthOf, problemsOf, type World } from '../services/fixtures/simulated.ts';
 import {
@@ -16,6 +17,8 @@ import {
   totalAt,
   withFee,
 } from './fixtures/unordered-bank.ts';
+
+sampleMatrix();
 
 const PARTITION = 20_000;
 const DIFFERS = 'TROUPE_STATE_DIFFERS';

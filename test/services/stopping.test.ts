@@ -6,6 +6,9 @@ import * as saga from 'troupe/saga';
 import * as workflow from 'troupe/workflow';
 import { describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
+import { sampleMatrix } from '../matrix.ts';
+
+sampleMatrix();
 
 type Storage = { directory: string };
 

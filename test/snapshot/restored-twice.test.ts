@@ -103,7 +103,9 @@ async function run(stages: readonly Stage[], first: number, frontNode: string, s
     });
   const seen: object[] = [];
   let snapshot: SystemSnapshot | undefined;
-  await simulateProcesses({ processes: { main } }, async (world) => {
+  // Every step of every stage may sleep.
+  const livenessTicks = 30 * SLEEP;
+  await simulateProcesses({ processes: { main }, livenessTicks }, async (world) => {
     await allUp(world);
     await world.call('main', async (system) => {
       if (first === 0) await system.spawn(release.Front, undefined, { name: 'front', node: frontNode });

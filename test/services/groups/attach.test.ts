@@ -7,11 +7,14 @@ import * as raft from 'troupe/raft';
 import { defineActorSimulation, RandomChooser, runActors } from 'troupe/sim';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it, vi } from 'vitest';
+import { sampleMatrix } from '../../matrix.ts';
 import { List as PaxosList } from '../../paxos/fixtures/machines.ts';
 import { List as PbftList } from '../../pbft/fixtures/machines.ts';
 import { EntityWriter, LastWriter, optionsOf, SERVICES } from './fixtures/attachers.ts';
 import { Ledger, Store } from './fixtures/machines.ts';
 import { outcomeOf, simulate } from './fixtures/simulated.ts';
+
+sampleMatrix();
 
 const nodes = { a: 'main', b: 'main', c: 'main', d: 'main' };
 const keys = pbft.generateKeys({ nodes: Object.keys(nodes) });

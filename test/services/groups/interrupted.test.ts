@@ -3,8 +3,11 @@ import type { System } from 'troupe';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../../matrix.ts';
 import { Ledger, Other } from './fixtures/machines.ts';
 import { outcomeOf, simulate, type World } from './fixtures/simulated.ts';
+
+sampleMatrix();
 
 const put = { kind: 'put', key: 'k', value: 1 } as const;
 

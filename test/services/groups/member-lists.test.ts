@@ -2,9 +2,12 @@
 import * as paxos from 'troupe/paxos';
 import * as raft from 'troupe/raft';
 import { describe, expect, it } from 'vitest';
+import { sampleMatrix } from '../../matrix.ts';
 import { List } from '../../paxos/fixtures/machines.ts';
 import { Store } from './fixtures/machines.ts';
 import { outcomeOf, simulate, type World } from './fixtures/simulated.ts';
+
+sampleMatrix();
 
 const storage = { directory: 'data', create: true };
 const put = { kind: 'put', key: 'k', value: 1 } as const;

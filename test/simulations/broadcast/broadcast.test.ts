@@ -9,9 +9,13 @@ import simulation from './broadcast.ts';
 const loaded = await loadSimulation('broadcast');
 
 describe('total-order broadcast', () => {
-  it.each(bugs.map(({ id, what }) => [id, what] as const))('finds %s within 100 seeds: %s', async (id) => {
-    expect(await firstViolation(injectBug(loaded, id), 100)).toBeDefined();
-  });
+  it.each(bugs.map(({ id, what }) => [id, what] as const))(
+    'finds %s within 100 seeds: %s',
+    { tags: 'full' },
+    async (id) => {
+      expect(await firstViolation(injectBug(loaded, id), 100)).toBeDefined();
+    },
+  );
 
   // Explores one broadcast. Both together take 462,898 states (`npx troupe explore broadcast`).
   it('reaches all nodes in every interleaving of one broadcast', () => {

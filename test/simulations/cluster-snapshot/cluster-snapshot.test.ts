@@ -4,7 +4,7 @@ import type { Audit } from './cluster-bank.ts';
 import { bugs } from './cluster-snapshot.bug.ts';
 import simulation from './cluster-snapshot.ts';
 
-it.each(bugs)('finds $id: $what', { timeout: 120_000 }, async ({ inject }) => {
+it.each(bugs)('finds $id: $what', { timeout: 120_000, tags: 'full' }, async ({ inject }) => {
   const broken = async (run: typeof simulation, seed: number) =>
     (await runProcesses(run, new RandomChooser(seed))).violation?.property;
   let seed = 0;

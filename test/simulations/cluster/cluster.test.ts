@@ -16,7 +16,7 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
   'cluster-14': [6, 'a stalled consumer buffers at most one window'],
 };
 
-it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => {
+it(`keeps every property and reaches every goal in ${SEEDS} seeds`, { tags: 'full' }, async () => {
   const runnable = coreRunnable(simulation);
   const reached = new Set<string>();
   for (let seed = 0; seed < SEEDS; seed++) {
@@ -27,7 +27,7 @@ it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => 
   expect(reached).toEqual(new Set(Object.keys(simulation.sometimes ?? {})));
 });
 
-it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
+it.each(bugs)('finds $id: $what', { tags: 'full' }, async ({ id, inject }) => {
   const [seed, property] = FOUND[id] as readonly [number, string];
   const { violation } = await coreRunnable(inject(simulation)).run(new RandomChooser(seed));
   expect(violation?.property).toBe(property);

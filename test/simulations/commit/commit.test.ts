@@ -38,7 +38,7 @@ describe('two-phase commit, explored', () => {
   } as const;
 
   for (const [id, found] of Object.entries(expected)) {
-    it(`finds ${id}: ${bugs.find((bug) => bug.id === id)?.what}`, () => {
+    it(`finds ${id}: ${bugs.find((bug) => bug.id === id)?.what}`, { tags: 'full' }, () => {
       const wrong = injectBug(loaded, id);
       const { verdict, violation } = explore(small(wrong));
       expect(verdict).toBe('violated');
@@ -48,7 +48,7 @@ describe('two-phase commit, explored', () => {
 });
 
 describe('two-phase commit, simulated', () => {
-  it.each(bugs.map(({ id }) => id))('finds %s within 2,000 seeds', async (id) => {
+  it.each(bugs.map(({ id }) => id))('finds %s within 2,000 seeds', { tags: 'full' }, async (id) => {
     expect(await firstViolation(injectBug(loaded, id), 2_000)).toBeDefined();
   });
 });

@@ -28,7 +28,7 @@ describe.each(await Promise.all(['transaction', 'transaction-three-phase', 'thre
     });
 
     for (const { id, what } of loaded.bugs)
-      it(`finds ${id} within 2,000 seeds: ${what}`, async () => {
+      it(`finds ${id} within 2,000 seeds: ${what}`, { tags: 'full' }, async () => {
         const [seed, property] = FOUND[id] ?? [];
         expect(await firstViolation(injectBug(loaded, id), 2_000, seed)).toMatchObject({ property });
       });

@@ -84,7 +84,7 @@ describe('the entity simulation', { timeout: 120_000 }, () => {
     expect([...reached]).toEqual(expect.arrayContaining([name, 'a transfer arrives']));
   });
 
-  it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
+  it.each(bugs)('finds $id: $what', { tags: 'full' }, async ({ id, inject }) => {
     const [first, deployment] = FOUND_AT[id] ?? [0, SINGLE];
     const scenario = (tested: typeof simulation) => withScenario(tested, SCENARIOS[id]);
     let seed = first;

@@ -23,7 +23,7 @@ const FOUND_AT: Readonly<Record<string, readonly [seed: number, property: string
 };
 
 describe('the lock simulation', () => {
-  it('keeps every property and reaches every situation in a few seeds', async () => {
+  it('keeps every property and reaches every situation in a few seeds', { tags: 'full' }, async () => {
     const runnable = coreRunnable(simulation);
     const reached = new Set<string>();
     for (let seed = 0; seed < 200 && (seed < repetitions(20) || reached.size < SITUATIONS.length); seed++) {
@@ -38,7 +38,7 @@ describe('the lock simulation', () => {
     expect((await coreRunnable(simulation).run(new RandomChooser(4_626))).violation).toBeUndefined();
   });
 
-  it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
+  it.each(bugs)('finds $id: $what', { tags: 'full' }, async ({ id, inject }) => {
     const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
     const { violation } = await coreRunnable(inject(simulation)).run(new RandomChooser(seed));
     expect(violation?.property).toBe(property);

@@ -15,7 +15,7 @@ const FOUND: Readonly<Record<string, readonly [seed: number, property: string]>>
   'membership-4': [56, 'at most one side of a split survives'],
 };
 
-it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => {
+it(`keeps every property and reaches every goal in ${SEEDS} seeds`, { tags: 'full' }, async () => {
   const runnable = coreRunnable(simulation);
   const reached = new Set<string>();
   for (let seed = 0; seed < SEEDS && (seed < repetitions(SEEDS) || reached.size < GOALS.size); seed++) {
@@ -26,7 +26,7 @@ it(`keeps every property and reaches every goal in ${SEEDS} seeds`, async () => 
   expect(reached).toEqual(GOALS);
 });
 
-it.each(bugs)('finds $id: $what', async ({ id, inject }) => {
+it.each(bugs)('finds $id: $what', { tags: 'full' }, async ({ id, inject }) => {
   const [seed, property] = FOUND[id] as readonly [number, string];
   const { violation } = await coreRunnable(inject(simulation)).run(new RandomChooser(seed));
   expect(violation?.property).toBe(property);

@@ -29,7 +29,7 @@ describe('Paxos, simulated', () => {
     expect((await coreRunnable(loaded.simulation).run(new RandomChooser(8_275))).violation).toBeUndefined();
   });
 
-  it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', async ({ id }) => {
+  it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', { tags: 'full' }, async ({ id }) => {
     const [seed, property] = FOUND[id] ?? [];
     expect(await firstViolation(injectBug(loaded, id), 2_000, seed)).toMatchObject({ property });
   });

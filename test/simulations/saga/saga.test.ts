@@ -28,7 +28,7 @@ describe('sagas, simulated', () => {
     expect(await firstViolation(loaded.simulation, 30)).toBeUndefined();
   });
 
-  it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', { timeout: 60_000 }, async ({ id }) => {
+  it.each(loaded.bugs)('finds $id within 2,000 seeds: $what', { timeout: 60_000, tags: 'full' }, async ({ id }) => {
     expect(await firstViolation(injectBug(loaded, id), 2_000, SEEDS[id])).toBeDefined();
   });
 });

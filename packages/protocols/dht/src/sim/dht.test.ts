@@ -53,7 +53,7 @@ describe('the DHT simulation', { timeout: 60_000 }, () => {
     expect([...reached].sort()).toEqual(SITUATIONS.toSorted());
   });
 
-  it.each(bugs)('finds $id: $what', async ({ id }) => {
+  it.each(bugs)('finds $id: $what', { tags: 'full' }, async ({ id }) => {
     const [seed, property] = FOUND_AT[id] ?? [0, 'a recorded seed'];
     const { violation } = await coreRunnable({ ...withoutOutages(injectBug(loaded, id)), variesThresholds: false }).run(
       new RandomChooser(seed),

@@ -46,7 +46,7 @@ describe('the PBFT simulation', () => {
 
   it.each(FOUND)(
     'finds %s with seed %i, which passes without the bug',
-    { timeout: 60_000 },
+    { timeout: 60_000, tags: 'full' },
     async (id, seed, property) => {
       expect(await violatedProperty(injectBug(loaded, id), seed)).toBe(property);
       expect(await violatedProperty(loaded.simulation, seed)).toBeUndefined();

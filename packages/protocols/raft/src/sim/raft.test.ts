@@ -41,7 +41,7 @@ describe('Raft, simulated', () => {
     expect(bugs.map(({ id }) => id)).toEqual(Object.keys(FOUND_BY));
   });
 
-  it.each(bugs)('finds $id: $what', { timeout: 60_000 }, async ({ id }) => {
+  it.each(bugs)('finds $id: $what', { timeout: 60_000, tags: 'full' }, async ({ id }) => {
     const [seed = 0, property] = FOUND_BY[id] ?? [];
     const { violation } = await coreRunnable(withoutOutages(injectBug(loaded, id))).run(new RandomChooser(seed));
     expect(violation?.property).toBe(property);

@@ -12,9 +12,13 @@ describe('global snapshots, simulated', () => {
     expect(bugs.map(({ id }) => id)).toEqual(Array.from({ length: 12 }, (_, index) => `snapshot-${index + 1}`));
   });
 
-  it.each(bugs.map(({ id, what }) => [id, what] as const))('finds %s within 200 seeds: %s', async (id) => {
-    expect(await firstViolation(injectBug(loaded, id), 200)).toBeDefined();
-  });
+  it.each(bugs.map(({ id, what }) => [id, what] as const))(
+    'finds %s within 200 seeds: %s',
+    { tags: 'full' },
+    async (id) => {
+      expect(await firstViolation(injectBug(loaded, id), 200)).toBeDefined();
+    },
+  );
 
   it('detects messages lost between two live nodes after another node has crashed', async () => {
     const { core, observer } = ordered;
