@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Timeline } from './timeline.ts';
+import { Timeline, WINDOW } from './timeline.ts';
 
 const replica = (id: string, role: string, term: number, epoch?: number) => ({ id, role, term, epoch });
 
@@ -22,4 +22,15 @@ it('follows the primary and keeps its elections when views start again in a new 
     { id: 'a', epoch: 1, term: 0 },
     { id: 'b', epoch: undefined, term: 5 },
   ]);
+});
+
+it('ends the role of a leader that is removed, and forgets a member that stays away', () => {
+  const timeline = new Timeline();
+  const without = { members: [replica('b', 'leader', 2)] };
+  timeline.add({ members: [replica('a', 'leader', 1), replica('b', 'follower', 1)] }, 0);
+  timeline.add(without, 1);
+  timeline.add({ members: [replica('a', 'follower', 2), replica('b', 'leader', 2)] }, 2);
+  expect(timeline.roles.get('a')).toEqual(['leader', undefined, 'follower'].map((role, at) => ({ at, role })));
+  for (const at of [3, 4 + WINDOW]) timeline.add(without, at);
+  expect([...timeline.roles.keys()]).toEqual(['b']);
 });

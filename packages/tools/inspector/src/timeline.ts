@@ -14,18 +14,21 @@ const compare = (a: Term, b: Term): number => (a.epoch ?? 0) - (b.epoch ?? 0) ||
 const isLeader = ({ role }: Member): boolean => role === 'leader' || role === 'primary';
 
 export class Timeline {
-  /** For each member, the times at which its role changed. */
-  readonly roles: Map<string, { readonly at: number; readonly role: string }[]> = new Map();
+  /** For each member, the times at which its role changed. It has no role while the group does not list it. */
+  readonly roles: Map<string, { readonly at: number; readonly role: string | undefined }[]> = new Map();
   /** The latest comes first. */
   elections: (Member & { readonly at: number })[] = [];
   leader: Member | undefined;
 
   add({ members }: Pick<Group, 'members'>, at: number): void {
-    for (const { id, role } of members) {
+    const current = new Map(members.map(({ id, role }) => [id, role]));
+    for (const id of new Set([...this.roles.keys(), ...current.keys()])) {
+      const role = current.get(id);
       const changes = this.roles.get(id) ?? [];
       if (changes.at(-1)?.role !== role) changes.push({ at, role });
       while ((changes[1]?.at ?? at) < at - WINDOW) changes.shift();
-      this.roles.set(id, changes);
+      if (changes.length === 1 && role === undefined) this.roles.delete(id);
+      else this.roles.set(id, changes);
     }
     // A former leader may not know yet that it has been replaced.
     const newestFirst = members.toSorted((a, b) => compare(b, a));

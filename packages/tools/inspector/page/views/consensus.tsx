@@ -191,21 +191,18 @@ function MemberActions({ group: { kind, protocol, name, node: owner }, member }:
 }
 
 function Roles({ timeline, members }: { timeline: Timeline; members: readonly Member[] }) {
-  const begin = Date.now() - WINDOW;
+  const now = Date.now();
+  const offsetOf = (at: number): number => Math.max(0, 100 - (100 * (now - at)) / WINDOW);
   return (
     <div class="roles" role="img" aria-label="The roles of the members during the last 30 seconds">
       {members.map(({ id }) => (
         <div key={id}>
           <span>{id}</span>
           <div class="track">
-            {timeline.roles.get(id)?.map(({ at, role }) => (
-              <i
-                key={at}
-                class={toneOf(role)}
-                title={role}
-                style={{ left: `${Math.max(0, (100 * (at - begin)) / WINDOW)}%` }}
-              />
-            ))}
+            {timeline.roles.get(id)?.map(({ at, role }, index, changes) => {
+              const style = { left: `${offsetOf(at)}%`, right: `${100 - offsetOf(changes[index + 1]?.at ?? now)}%` };
+              return role !== undefined && <i key={at} class={toneOf(role)} title={role} style={style} />;
+            })}
           </div>
         </div>
       ))}
