@@ -115,11 +115,22 @@ describe('liveStory', () => {
     );
     const fatesIn = (html: string) => [...html.matchAll(/class="arrow (\S+)/g)].map(([, fate]) => fate);
 
+    it.each(['nodes', 'actors'] as const)('draws the fate of each message in the lanes of %s', (lanes) => {
+      expect(fatesIn(drawAsHtml(liveStory(trace, { lanes })))).toEqual(['lost', 'lost', 'received', 'in-flight']);
+    });
+
     it.each([
-      ['nodes', ['received', 'lost', 'received', 'in-flight']],
-      ['actors', ['lost', 'lost', 'received', 'in-flight']],
-    ] as const)('draws the fate of each message in the lanes of %s', (lanes, fates) => {
-      expect(fatesIn(drawAsHtml(liveStory(trace, { lanes })))).toEqual(fates);
+      [
+        'was handled before the crash',
+        [
+          { kind: 'begin', node: 'n2', message: add },
+          { kind: 'crash', node: 'n2' },
+        ],
+      ],
+      ['waits in the mailbox of a running node', []],
+    ] as const)('draws a message as received that %s', (_, later) => {
+      const events = [send(add.id), { kind: 'receive', node: 'n2', peer: 'n1', message: add } as const, ...later];
+      expect(fatesIn(drawAsHtml(liveStory(traceOf(['n1', 'n2'], events))))).toEqual(['received']);
     });
 
     it('does not call a message lost whose receipt may have been overwritten', () => {

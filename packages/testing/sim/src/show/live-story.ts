@@ -153,7 +153,7 @@ class DiagramWriter {
     if (!this.#byActor && peer === node) return;
     const to = this.#lane(this.#arrivals.get(message.id) ?? { node: peer, actor: message.target });
     const text = `${this.#labels.get(message.id) ?? wordsOf(message, event.text)}${this.#byActor ? '' : targetOf(message)}`;
-    const isLost = !this.#arrivals.has(message.id) && this.#lost.has(event, this.#byActor);
+    const isLost = !this.#arrivals.has(message.id) && this.#lost.has(event);
     const sent: TracedSend = { id: this.#number(message.id), to, text, fate: isLost ? 'lost' : 'sent' };
     const key = actorKey(event);
     const isOfThis = key === undefined ? row?.isAside === true : row?.actor === key;
@@ -173,6 +173,8 @@ class DiagramWriter {
     const text = sending?.text ?? event.text;
     if (!this.#isShown(message, text)) return;
     if (this.#byActor && !isArrival(event)) return;
+    // The message reached a mailbox, and was destroyed there. Its send is drawn as lost.
+    if (!this.#arrivals.has(message.id) && this.#lost.precedesCrash(event)) return;
     const row = this.#newRow(event, {
       kind: 'deliver',
       text: `${this.#labels.get(message.id) ?? wordsOf(message, text)}${targetOf(sending?.message ?? message)}`,

@@ -20,14 +20,19 @@ export class LostMessages {
     }
   }
 
-  /** @param needsHandler whether a message that was received, but not handled, counts as not arrived */
-  has(send: TraceEvent, needsHandler: boolean): boolean {
+  /** Whether the incarnation that recorded the event has crashed, which destroys the messages in its mailboxes. */
+  precedesCrash(event: TraceEvent): boolean {
+    return this.#crashes.has(incarnationOf(event));
+  }
+
+  /** @param send the send of a message that never reached its handler */
+  has(send: TraceEvent): boolean {
     const { message, peer = send.node, at } = send;
     const receipt = peer === send.node ? send : this.#receipts.get(message?.id ?? '');
-    if (receipt !== undefined) return needsHandler && this.#crashes.has(incarnationOf(receipt));
+    if (receipt !== undefined) return this.precedesCrash(receipt);
     if (at < (this.#completeFrom.get(peer) ?? at)) return false;
     // A message that is sent to a node while it is down waits for the restart.
     const hasPeerCrashed = this.#crashes.values().some((crash) => crash.node === peer && crash.at >= at);
-    return hasPeerCrashed || this.#crashes.has(incarnationOf(send));
+    return hasPeerCrashed || this.precedesCrash(send);
   }
 }
