@@ -131,7 +131,10 @@ export class ProcessSource implements AsyncDisposable {
   answer({ name, params: given, isAction, from }: Request): Promise<Reply> {
     // The nodes copy state only if this parameter is set, so the caller must not control it.
     const params = { ...given, state: this.#access.state === true ? 'shown' : undefined };
-    const clean = (_key: string, value: unknown): unknown => (typeof value === 'string' ? cleanText(value) : value);
+    // A recording repeats a few texts thousands of times.
+    const cleaned = new Map<string, string>();
+    const clean = (_key: string, value: unknown): unknown =>
+      typeof value === 'string' ? cleaned.getOrInsertComputed(value, cleanText) : value;
     if (isAction) return toReply(() => this.#act(name, params, from), clean);
     const key = JSON.stringify([name, params]);
     const query = (): unknown => {

@@ -8,6 +8,7 @@ import { type ClockOption, kindOf, systemClock } from './clock-option.ts';
 import { ClockReadings } from './node-clock.ts';
 import type { SystemClock } from './system-clock.ts';
 import type { SystemTrace, TracedLife } from './system-trace.ts';
+import { type FollowedIncarnation, TraceFollower } from './trace-follower.ts';
 import { createTraceMemory, type TraceMemory } from './trace-memory.ts';
 import { readTrace } from './trace-reader.ts';
 
@@ -43,11 +44,8 @@ const LIMIT_MAX = 1_000_000;
 /** The number of incarnations per node whose histories are kept, including the current one. */
 const INCARNATIONS_KEPT = 4;
 
-interface Life {
-  readonly node: number;
-  readonly life: number;
-  readonly memory: TraceMemory;
-  ended: { readonly reason: string; readonly at: number; readonly isCrash: boolean } | undefined;
+interface Life extends FollowedIncarnation {
+  ended: FollowedIncarnation['ended'];
 }
 
 /**
@@ -120,8 +118,13 @@ export class SystemCausality {
     };
   }
 
-  private read({ node, life, memory, ended }: Life): IncarnationEvents & { readonly life: TracedLife } {
-    const { names, clock } = this;
+  /** @internal Returns a reader of the events from now on. @throws TROUPE_TRACE_OFF */
+  follow(): TraceFollower {
+    if (this.limit === undefined) throw traceOff();
+    return new TraceFollower(() => this.#lives.flat());
+  }
+
+  private read({ node, life, memory, names, clock, ended }: Life): IncarnationEvents & { readonly life: TracedLife } {
     const { events: found, recorded, refused } = readTrace({ memory, node, life, names, clock });
     const name = names[node] as string;
     const dropped = recorded - found.length - refused;
@@ -146,12 +149,13 @@ export class SystemCausality {
     if (limit === undefined) return undefined;
     const memory = createTraceMemory(limit, clock?.width ?? 0, this.isShared);
     const lives = this.#lives[node] as Life[];
-    lives.push({ node, life, memory, ended: undefined });
+    lives.push({ node, life, memory, names: this.names, clock, ended: undefined });
     if (lives.length > INCARNATIONS_KEPT) lives.shift();
     return memory;
   }
 }
 
+/** Returns the error for a use of the trace while tracing is disabled. */
 export function traceOff(): Error {
   return actorError('TROUPE_TRACE_OFF', 'Tracing is disabled. Enable it with createSystem({ trace: true }).');
 }

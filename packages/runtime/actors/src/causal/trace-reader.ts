@@ -13,7 +13,7 @@ import { HEAD_BYTES, Head, Real, slotBytes, TRACE_KINDS, type TraceMemory, texts
 import { TextReader } from './trace-texts.ts';
 
 /** The memory to read, and the context needed to decode it. */
-interface TraceSource {
+export interface TraceSource {
   readonly memory: TraceMemory;
   readonly node: number;
   readonly life: number;
@@ -43,9 +43,8 @@ export function readTrace(source: TraceSource): TraceReading {
   const before = Atomics.load(head, Head.Count);
   const copy = bytes.slice(0);
   const during = (Atomics.load(head, Head.Count) - before) >>> 0;
-  const [counted] = new Float64Array(copy, 0, 1);
   // The slots before this one were complete when the copy started.
-  const written = isCounter(counted) ? Math.max(0, counted - ((counted - before) >>> 0)) : 0;
+  const written = slotsWritten(copy, before);
   const reader = new SlotReader(source, copy);
   const events: TraceEvent[] = [];
   let refused = 0;
@@ -67,7 +66,19 @@ export function readTrace(source: TraceSource): TraceReading {
   return { events: events.reverse(), recorded: isCounter(total) ? Math.max(total, found) : found, refused };
 }
 
-class SlotReader {
+/** Returns the total number of slots at the time when the head's count, which is modulo 2^32, was read. */
+export function slotsWritten(bytes: ArrayBufferLike, count: number): number {
+  const [total] = new Float64Array(bytes, 0, 1);
+  return isCounter(total) ? Math.max(0, total - ((total - count) >>> 0)) : 0;
+}
+
+/** Returns the number of events in a slot. @param words the trace memory, or a copy of it */
+export function runLength(memory: TraceMemory, words: Int32Array, slot: number): number {
+  const word = words[(HEAD_BYTES + slot * slotBytes(memory)) >> 2] as number;
+  return memory.stampWidth === 0 ? (word >>> 16) + 1 : 1;
+}
+
+export class SlotReader {
   private readonly source: TraceSource;
   private readonly words: Int32Array;
   private readonly reals: Float64Array;
@@ -86,11 +97,8 @@ class SlotReader {
     this.reasons = new TextReader(reasons, Atomics.load(head, Head.Reasons));
   }
 
-  /** Returns the number of events in a slot. */
   runOf(slot: number): number {
-    const { memory } = this.source;
-    const word = this.words[(HEAD_BYTES + slot * slotBytes(memory)) >> 2] as number;
-    return memory.stampWidth === 0 ? (word >>> 16) + 1 : 1;
+    return runLength(this.source.memory, this.words, slot);
   }
 
   /** @param place the index of the event in the slot's run */
