@@ -1,13 +1,15 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { allowInspector, inspect } from 'troupe/inspector';
 import { hasNatsServer } from 'troupe/nats/testing';
 import * as paxos from 'troupe/paxos';
 import * as pbft from 'troupe/pbft';
 import * as raft from 'troupe/raft';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { newCluster, sharedBroker } from '../cluster/fixtures/systems.ts';
 import { describeInBrowser, POLL } from './fixtures/browser.ts';
 import { inspected } from './fixtures/client.ts';
-import { PaxosStore, PbftStore, RaftStore } from './fixtures/definitions.ts';
+import { Box, PaxosStore, PbftStore, RaftStore } from './fixtures/definitions.ts';
 import { Abd } from './fixtures/services.ts';
 
 const PLACED = { nodes: { a: 'main', b: 'main', c: 'main' }, storage: 'memory' } as const;
@@ -52,22 +54,44 @@ describeInBrowser('the view Consensus', (open) => {
   describe.skipIf(!hasNatsServer())('in a cluster (needs nats-server)', () => {
     const servers = sharedBroker();
 
-    it("offers an action only if the member's process allows it", async () => {
+    it("switches processes with the picker, and runs an action only where the member's process allows it", async () => {
       const join = newCluster(servers);
-      const inline = { nodes: 'inline' } as const;
-      const [a, b, c] = await Promise.all([join('a', inline), join('b', inline), join('c', inline)]);
-      await Promise.all([a, b, c].map((each) => Abd.start(each, { processes: ['a', 'b', 'c'], storage: 'memory' })));
-      await Promise.all([allowInspector(b, { actions: true }), allowInspector(c)]);
-      const url = await inspect(a, { actions: true });
-      const { page } = await open(url, 'consensus');
+      const child = fork(new URL('./fixtures/member-process.ts', import.meta.url), [join.cluster, ...servers], {
+        execArgv: [],
+      });
+      onTestFinished(() => void child.kill('SIGKILL'));
+      const ready = once(child, 'message');
+      const [a, c] = await Promise.all([join('a', { nodes: 'inline' }), join('c', { nodes: 'inline' })]);
+      const placed = { processes: ['a', 'b', 'c'], storage: 'memory' } as const;
+      const [register] = await Promise.all([Abd.start(a, placed), Abd.start(c, placed), allowInspector(c), ready]);
+      await c.spawn(Box, 0, { name: 'only-in-c' });
+      const { page } = await open(await inspect(a, { actions: true }), 'actors');
+      const pick = async (process: string): Promise<void> => {
+        await page.getByRole('navigation', { name: 'Process' }).getByRole('link', { name: process }).click();
+        await page.locator(`a[aria-current=true]:text-is("${process}")`).waitFor();
+      };
+      const actors = () => page.locator('tbody').innerText();
+      await pick('c');
+      await expect.poll(actors, POLL).toContain('only-in-c');
+      await pick('b');
+      await expect.poll(actors, POLL).toMatch(/^(?!.*only-in-c).*Abd/s);
+
+      await page.getByRole('link', { name: 'Consensus' }).click();
       const isolable = () => page.locator('.members > li:has(button:text("Isolate")) b').allInnerTexts();
       for (const process of ['a', 'c']) {
-        await page.goto(`${url.href}#/consensus?process=${process}`);
-        await page.locator(`a[aria-current=true]:text-is("${process}")`).waitFor();
+        await pick(process);
         // Each member's own process has answered when it shows this hint.
         await expect.poll(() => page.getByText('State is hidden').count(), POLL).toBe(3);
         await expect.poll(isolable, POLL).toEqual(['a', 'b']);
       }
+
+      const member = page.getByRole('listitem', { name: /^b,/ });
+      for (const name of ['Isolate', 'Confirm']) await member.getByRole('button', { name }).click();
+      await member.getByText('isolated').waitFor();
+      await register.ask.write('blue', { member: 'a' });
+      await expect(register.ask.read(undefined, { member: 'b', timeout: 300 })).rejects.toThrow();
+      await member.getByRole('button', { name: 'Heal' }).click();
+      expect(await register.ask.read(undefined, { member: 'b', ...POLL })).toBe('blue');
     });
   });
 });
