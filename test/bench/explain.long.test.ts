@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { CASES } from './fixtures/observed.ts';
+import { CASES, ODD_NAME } from './fixtures/observed.ts';
 
 const MAIN = join(import.meta.dirname, '../../packages/tools/cli/src/main.fixture.ts');
 
@@ -63,6 +63,21 @@ describe('troupe bench --explain', () => {
     expect(inSystem(explanation)).toMatchObject([{ kind: 'actor', subjects: ['n1/clerk'] }]);
   });
 
+  it("names a protocol's own handlers, and counts its calls of unknown outcome", async () => {
+    const report = await explained('uncertain.ts', '--nodes', '1', '--storage', 'memory', '--concurrency', '8');
+    expect(report).toMatchObject({
+      ok: true,
+      isChecked: true,
+      firstFailure: 'OutcomeUnknown: A rival has interfered.',
+    });
+    expect(report.failed).toBeGreaterThan(0);
+    const { handlers } = report.explanation;
+    const { set, write, ...others } = Object.fromEntries(handlers.map((each: never) => [each['handler'], each]));
+    expect(Object.keys(others)).toEqual(['(library)']);
+    expect(set.meanMicroseconds).toBeGreaterThanOrEqual(2_000);
+    expect(write.calls).toBe(set.calls);
+  });
+
   it("leaves the request contexts of the benchmark's own telemetry unchanged", async () => {
     const { ok, explanation } = await explained('observed.ts', ...select('instrumented'), '--rate', '100');
     expect(ok).toBe(true);
@@ -81,6 +96,7 @@ describe('troupe bench --profile', () => {
     expect(profiles).toEqual(['main', 'n1'].map((name) => join(directory, `${name}.cpuprofile`)));
     const [main, worker] = profiles.map(functionsIn);
     expect(worker).toContain('measuredWork');
+    expect(worker).toContain(ODD_NAME);
     expect(worker).not.toContain('setupWork');
     expect(main).not.toContain('measuredWork');
     expect(warnings).toContainEqual(expect.stringMatching(/for \d+ ms: actor n1\/clerk, handler block$/));

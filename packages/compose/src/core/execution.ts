@@ -4,6 +4,7 @@
  */
 import { isSameValue } from '@troupe/codec';
 import { fingerprint, preview, TroupeError } from '@troupe/protocol';
+import { handlerTiming } from '@troupe/protocol/internal';
 import { NEXT_BRANCH } from './branches.ts';
 import { carried, failedWithData } from './carried.ts';
 import { Context, type Runner } from './context.ts';
@@ -81,6 +82,8 @@ class Execution implements Runner {
 
   resume(step: Step): Wait | HandlerReply {
     this.step = step;
+    const { task } = this;
+    handlerTiming.timer?.enter(task.isTimer || task.cause ? titleOf(task) : task.handler, task.history.length > 0);
     try {
       return this.#run();
     } catch (error) {
@@ -91,6 +94,8 @@ class Execution implements Runner {
         this.task.cause === undefined ? copyData : carried,
       );
       return this.task.history.some((action) => mayHaveWritten(step.program, action)) ? afterWrite(reply) : reply;
+    } finally {
+      handlerTiming.timer?.exit();
     }
   }
 

@@ -1,6 +1,6 @@
 /** Tables of handlers: their types, their validation, and running one on a state. */
 import { type Answered, preview, TroupeError } from '@troupe/protocol';
-import { copyValue } from '@troupe/protocol/internal';
+import { copyValue, handlerTiming } from '@troupe/protocol/internal';
 import { plainCopy } from '@troupe/state-machine';
 import { carried, failedWithData } from './carried.ts';
 import { afterWrite, type HandlerReply } from './outcome.ts';
@@ -131,12 +131,15 @@ export function run(
   copyResult?: (result: unknown) => unknown,
 ): HandlerReply {
   const { handler, payload } = call;
+  handlerTiming.timer?.enter(handler);
   try {
     if (!has(table, handler)) throw unknownHandler(handler, table);
     const result = table[handler]?.(state.data, copyData(payload), context);
     return { value: copyResult === undefined ? carried(result, 'result', state) : copyResult(result) };
   } catch (error) {
     return failedWithData(error, handler);
+  } finally {
+    handlerTiming.timer?.exit();
   }
 }
 

@@ -18,7 +18,8 @@ async function measure(
   const counts = new Array<number>(concurrency).fill(0);
   const measuring = applyLoad(
     {
-      run: (_, count) => new Promise((resolve) => setTimeout(resolve, duration(count))),
+      run: async (_, count) => await new Promise((resolve) => setTimeout(resolve, duration(count))),
+      tolerates: (error) => error instanceof RangeError,
       counts,
       rate,
       timeoutSeconds: 3,
@@ -60,6 +61,18 @@ it('counts the operations that an overloaded subject never began', async () => {
   expect(textReport([result], '')).toContain('The rate was not reached');
 });
 
+it('counts tolerated failures outside the figures, and rejects with any other error', async () => {
+  const failing = (error: Error) => (count: number) => {
+    if (count % 2 === 0) throw error;
+    return 20;
+  };
+  const result = await measure(failing(new RangeError('out of stock')));
+  expect(result).toMatchObject({ operations: 100, failed: 99, operationsPerSecond: 50 });
+  expect(result.latencyP50Microseconds).toBeCloseTo(20_000, -2);
+  expect(textReport([result], '')).toContain('99 of 199 operations failed');
+  await expect(measure(failing(new TypeError('a defect')))).rejects.toThrow('a defect');
+});
+
 it('rejects if an operation hangs', async () => {
   await expect(measure(() => 60_000)).rejects.toThrow('did not finish within 3 s');
 });
@@ -78,7 +91,7 @@ it('draws one line through the loads of a benchmark, in each of two charts', asy
   expect(page).not.toMatch(/<b>|NaN|undefined/);
 });
 
-it.each([{ run: undefined }, { check: true }, { nodes: 0 }, { teardown() {} }])(
+it.each([{ run: undefined }, { check: true }, { tolerates: true }, { nodes: 0 }, { teardown() {} }])(
   'rejects the definition %o',
   (wrong) => {
     expect(() => defineBenchmark({ setup() {}, run() {}, ...wrong } as never)).toThrow(Object.keys(wrong)[0]);

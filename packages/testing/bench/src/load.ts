@@ -10,7 +10,9 @@ const TICK = 100;
 
 export interface Load {
   run(caller: number, count: number): unknown;
-  /** The completed operations of each caller. `applyLoad` adds to them. */
+  /** Returns whether the load continues after an operation has failed with this error. */
+  tolerates?(error: unknown): boolean;
+  /** The completed operations of each caller, including tolerated failures. `applyLoad` adds to them. */
   readonly counts: number[];
   readonly rate: number | null;
   readonly timeoutSeconds: number;
@@ -23,7 +25,7 @@ export interface Load {
 
 const sleep = (milliseconds: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, milliseconds));
 
-/** Measures operations for some time, and waits for the last ones. Rejects if one fails or times out. */
+/** Measures operations for some time, and waits for the last ones. Rejects if one times out, or its error is not tolerated. */
 export async function applyLoad(load: Load, seconds: number): Promise<Measurement> {
   const { counts, rate, signal, timeoutSeconds } = load;
   const start = performance.now();
@@ -54,11 +56,18 @@ export async function applyLoad(load: Load, seconds: number): Promise<Measuremen
       const from = rate === null ? performance.now() : await (queue = queue.then(takeTurn));
       if (from === Infinity) return;
       begunAt[caller] = Math.max(from, now);
-      await load.run(caller, (counts[caller] as number) + 1);
+      let hasFailed = false;
+      try {
+        await load.run(caller, (counts[caller] as number) + 1);
+      } catch (error) {
+        if (!load.tolerates?.(error)) throw error;
+        hasFailed = true;
+      }
       (counts[caller] as number)++;
       begunAt[caller] = Infinity;
       now = performance.now();
-      meter.record(from, now);
+      if (hasFailed) meter.failed++;
+      else meter.record(from, now);
     }
   };
 

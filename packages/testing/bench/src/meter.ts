@@ -14,6 +14,7 @@ interface Reading {
 /** All times are in milliseconds. */
 export class Meter {
   operations = 0;
+  failed = 0;
   #unsent = 0;
   readonly #countMessages: () => number;
   readonly #roundLength: number;
@@ -52,6 +53,7 @@ export class Meter {
     const totals = {
       seconds: (now - this.#first.at) / 1_000,
       operations,
+      failed: this.failed,
       unsent: this.#unsent,
       rounds: this.#rounds.length,
     };

@@ -35,6 +35,6 @@ test('SIGINT prints partial results and removes the temporary files', async () =
 
 test('a lost write is reported', async () => {
   const store = { write: async () => {}, read: async () => '6 payload' };
-  const verdict = await raft.check?.(store, { operations: 13, counts: [6, 7], payload: 'payload' });
+  const verdict = await raft.check?.(store, { operations: 13, failed: 0, counts: [6, 7], payload: 'payload' });
   expect(verdict).toBe('key-1 holds 6 after 7 acknowledged writes.');
 });

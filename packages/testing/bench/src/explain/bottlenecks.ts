@@ -4,7 +4,14 @@
  */
 
 import { duration, percent } from '../format.ts';
-import type { ActorFigures, Bottleneck, Breakdown, NodeFigures } from './explanation.ts';
+import {
+  type ActorFigures,
+  type Bottleneck,
+  type Breakdown,
+  LIBRARY,
+  type NodeFigures,
+  type StoreFigures,
+} from './explanation.ts';
 
 /** A part that is busy for less than this share of the time limits nothing. */
 const BUSY = 0.5;
@@ -22,25 +29,34 @@ const busyShareOf = (nodes: readonly NodeFigures[], name: string): number =>
   nodes.find(({ node }) => node === name)?.busyShare ?? 0;
 
 export function bottlenecksOf(breakdown: Breakdown): Bottleneck[] {
-  const all = [disk, threads, awaitingActors, pool].flatMap((rule) => rule(breakdown));
+  const all = [disk, threads, awaitingActors, pausedActors, pool].flatMap((rule) => rule(breakdown));
   return all.sort((a, b) => b.share - a.share);
 }
 
-function disk({ stores, nodes, latencyP50Microseconds }: Breakdown): Bottleneck[] {
-  const slow = stores.filter(
-    ({ node, diskShare, meanMicroseconds }) =>
-      diskShare >= BUSY &&
-      meanMicroseconds >= SYNC_SHARE_OF_LATENCY * latencyP50Microseconds &&
-      // A busy thread notices the end of a sync late.
-      diskShare > busyShareOf(nodes, node),
-  );
+/** Returns the stores whose syncs limit their node. */
+function slowStores({ stores, nodes, latencyP50Microseconds }: Breakdown): StoreFigures[] {
+  return stores.filter(({ node, diskShare, meanMicroseconds }) => {
+    const { busyShare = 0, handlerShare = 0 } = nodes.find((each) => each.node === node) ?? {};
+    // A thread that computes notices the end of a sync late. A thread that polls during a sync only looks busy.
+    if (diskShare < BUSY || (handlerShare >= BUSY && busyShare >= diskShare)) return false;
+    // An operation of a protocol waits for several syncs in a row, so each may be short and yet keep the node waiting.
+    const isPartlyIdle = busyShare >= BUSY && busyShare < SATURATED;
+    return isPartlyIdle || meanMicroseconds >= SYNC_SHARE_OF_LATENCY * latencyP50Microseconds;
+  });
+}
+
+function disk(breakdown: Breakdown): Bottleneck[] {
+  const { latencyP50Microseconds } = breakdown;
+  const slow = slowStores(breakdown);
   const [first] = slow;
   if (first === undefined) return [];
   const text = `The disk: the store ${first.store} waited for it ${percent(first.diskShare)} of the time. A sync took ${duration(first.meanMicroseconds)}, and an operation ${duration(latencyP50Microseconds)}. More operations in flight would share each sync.`;
   return [{ kind: 'disk', subjects: slow.map(({ store }) => store), share: first.diskShare, text }];
 }
 
-function threads({ nodes, actors }: Breakdown): Bottleneck[] {
+function threads(breakdown: Breakdown): Bottleneck[] {
+  const { nodes, actors } = breakdown;
+  const waiting = new Set(slowStores(breakdown).map(({ node }) => node));
   const workers = nodes.filter(({ node }) => node !== MAIN);
   const balanced: NodeFigures[] = [];
   const found = nodes.flatMap((figures): Bottleneck | [] => {
@@ -50,7 +66,7 @@ function threads({ nodes, actors }: Breakdown): Bottleneck[] {
       const text = `The main thread: it was busy ${percent(busyShare)} of the time, mostly outside handlers. The benchmark's callers and the clients of services run there.`;
       return { kind: 'callers', subjects: [node], share: busyShare, text };
     }
-    if (calls === 0) return [];
+    if (calls === 0 || waiting.has(node)) return [];
     const idle = workers.filter((other) => hasLittleWork(other, figures)).map((other) => other.node);
     if (idle.length === 0 && workers.length > 1 && node !== MAIN) {
       balanced.push(figures);
@@ -59,7 +75,7 @@ function threads({ nodes, actors }: Breakdown): Bottleneck[] {
     const own = actors.filter((actor) => actor.node === node).sort((a, b) => b.runningShare - a.runningShare);
     const [top] = own;
     return top !== undefined && top.runningShare >= DOMINANT * handlerShare
-      ? hotActor(top, figures)
+      ? hotActor(top, figures, breakdown)
       : busyThread(figures, own, idle);
   });
   if (balanced.length === 0) return found;
@@ -73,9 +89,20 @@ function threads({ nodes, actors }: Breakdown): Bottleneck[] {
 const hasLittleWork = (node: NodeFigures, busy: NodeFigures): boolean =>
   node.busyShare < busy.busyShare / 2 || (node.calls < busy.calls / 4 && node.handlerShare < busy.handlerShare / 4);
 
-function hotActor(actor: ActorFigures, { node, busyShare, handlerShare }: NodeFigures): Bottleneck {
-  const text = `One actor: ${actor.actor} (${actor.definition}) took ${percent(actor.runningShare / handlerShare)} of the handler time on ${node}, which was busy ${percent(busyShare)} of the time.${waitOf(actor)} An actor runs on one thread, so divide its work among several.`;
+function hotActor(actor: ActorFigures, figures: NodeFigures, breakdown: Breakdown): Bottleneck {
+  const { node, busyShare, handlerShare } = figures;
+  const text = `One actor: ${actor.actor} (${actor.definition}) took ${percent(actor.runningShare / handlerShare)} of the handler time on ${node}, which was busy ${percent(busyShare)} of the time.${waitOf(actor)} ${adviceFor(actor, figures, breakdown)}`;
   return { kind: 'actor', subjects: [actor.actor], share: busyShare, text };
+}
+
+function adviceFor(actor: ActorFigures, { node, handlerShare }: NodeFigures, { stores, handlers }: Breakdown): string {
+  const store = stores.find((each) => each.node === node && each.diskShare >= BUSY);
+  if (store !== undefined && handlerShare < BUSY)
+    return `Handlers ran for only ${percent(handlerShare)} of the time, and the store ${store.store} waited for the disk ${percent(store.diskShare)} of it. Compare with --storage memory to see what the disk costs.`;
+  if (!actor.isMember) return 'An actor runs on one thread, so divide its work among several.';
+  const busiest = handlers.find(({ definition }) => definition === actor.definition)?.handler;
+  const where = busiest === LIBRARY ? 'outside your handlers' : `in the handler ${busiest}`;
+  return `It is a member of a protocol, which spends the most time ${where}. Use --profile to see what it does, or spread the data over several groups.`;
 }
 
 function busyThread(figures: NodeFigures, own: readonly ActorFigures[], idle: readonly string[]): Bottleneck {
@@ -97,9 +124,17 @@ function awaitingActors({ actors, nodes }: Breakdown): Bottleneck[] {
   );
   const [first] = blocked;
   if (first === undefined) return [];
-  const others = blocked.length > 1 ? ` Actors with the same problem: ${blocked.length}.` : '';
-  const text = `An actor that awaits: ${first.actor} (${first.definition}) spent ${percent(first.awaitingShare)} of the time in handlers after an await.${waitOf(first)}${others} An actor handles one message at a time, so use more actors or ctx.later.`;
+  const text = `An actor that awaits: ${first.actor} (${first.definition}) spent ${percent(first.awaitingShare)} of the time in handlers after an await.${waitOf(first)}${othersOf(blocked)} An actor handles one message at a time, so use more actors or ctx.later.`;
   return [{ kind: 'actor', subjects: blocked.map(({ actor }) => actor), share: first.awaitingShare, text }];
+}
+
+/** An actor takes no message while it has as many pending replies as its mailbox's capacity, so more callers only wait. */
+function pausedActors({ actors }: Breakdown): Bottleneck[] {
+  const paused = actors.filter(({ pausedShare }) => pausedShare >= BUSY);
+  const [first] = paused;
+  if (first === undefined) return [];
+  const text = `An actor with pending replies: ${first.actor} (${first.definition}) was paused ${percent(first.pausedShare)} of the time, because it had as many unfinished calls of ctx.later as its mailbox holds messages.${waitOf(first)}${othersOf(paused)} Make that work faster, raise mailbox.capacity, or use more actors.`;
+  return [{ kind: 'actor', subjects: paused.map(({ actor }) => actor), share: first.pausedShare, text }];
 }
 
 function pool({ pool: figures }: Breakdown): Bottleneck[] {
@@ -107,6 +142,9 @@ function pool({ pool: figures }: Breakdown): Bottleneck[] {
   const text = `The task pool: its threads were busy ${percent(figures.busyShare)} of the time. A task waited ${duration(figures.waitMicroseconds)} for one.`;
   return [{ kind: 'pool', subjects: [], share: figures.busyShare, text }];
 }
+
+const othersOf = ({ length }: readonly ActorFigures[]): string =>
+  length > 1 ? ` Actors with the same problem: ${length}.` : '';
 
 const waitOf = ({ waitMicroseconds }: ActorFigures): string =>
   waitMicroseconds === null ? '' : ` Its messages waited ${duration(waitMicroseconds)}.`;

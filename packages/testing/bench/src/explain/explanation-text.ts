@@ -7,7 +7,7 @@ import type { CallFigures, Explanation } from './explanation.ts';
 const ROWS_MAX = 5;
 const CALL_HEADINGS = ['calls', 'running', 'awaiting', 'mean', 'longest', 'mailbox wait'];
 const NO_BOTTLENECK =
-  'No thread, actor or disk was busy for half of the time. Unless the operations wait for something outside Troupe, raise --concurrency or --rate.';
+  'No thread, actor or disk limited the operations. Unless the operations wait for something outside Troupe, raise --concurrency or --rate.';
 
 const integer = (value: number): string => value.toLocaleString('en');
 

@@ -1,7 +1,7 @@
 /** The figures of `--explain`, as they appear in the JSON report. A share is a part of the extra round, from 0 to 1. */
 
 import type { Counters } from '@troupe/actors';
-import { type Calls, type NodeReading, noCalls, timeOf } from './node-observer.ts';
+import { type Calls, type NodeReading, noCalls, timeOf } from './node-reading.ts';
 
 export interface NodeFigures {
   readonly node: string;
@@ -36,6 +36,10 @@ export interface HandlerFigures extends CallFigures {
 export interface ActorFigures extends CallFigures {
   readonly actor: string;
   readonly node: string;
+  /** The share in which the pending replies of `ctx.later` paused it. */
+  readonly pausedShare: number;
+  /** Present for a member of a protocol. */
+  readonly isMember?: true;
 }
 
 export interface StoreFigures {
@@ -85,7 +89,10 @@ export interface Explanation extends Breakdown {
   readonly bottlenecks: readonly Bottleneck[];
 }
 
-export const shareOf = ({ runningShare, awaitingShare }: CallFigures): number => runningShare + awaitingShare;
+/** Stands for the time that the members of a composed protocol spend outside the user's handlers. */
+export const LIBRARY = '(library)';
+
+const shareOf = ({ runningShare, awaitingShare }: CallFigures): number => runningShare + awaitingShare;
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
@@ -103,16 +110,24 @@ export function figuresOf(
     actors: actorCount,
   }));
   const meanElapsed = sum(readings.map(({ elapsed }) => elapsed)) / readings.length;
-  const byHandler = Map.groupBy(
-    readings.flatMap(({ handlers }) => handlers),
-    ({ definition, handler }) => JSON.stringify([definition, handler]),
+  const all = readings.flatMap(({ handlers }) => handlers);
+  const composed = new Set(all.filter(({ isComposed }) => isComposed).map(({ definition }) => definition));
+  const byHandler = Map.groupBy(all, ({ definition, handler, isComposed }) =>
+    JSON.stringify([definition, isComposed || !composed.has(definition) ? handler : LIBRARY]),
   );
   const handlers = Array.from(byHandler, ([key, group]) => {
     const [definition, handler] = JSON.parse(key) as [string, string];
     return { definition, handler, ...callFigures(merged(group), meanElapsed) };
   });
   const actors = readings.flatMap(({ node, elapsed, actors }) =>
-    actors.map((each) => ({ actor: each.actor, node, definition: each.definition, ...callFigures(each, elapsed) })),
+    actors.map((each) => ({
+      actor: each.actor,
+      node,
+      definition: each.definition,
+      ...callFigures(each, elapsed),
+      pausedShare: (each.paused ?? 0) / elapsed,
+      ...(each.isMember && { isMember: each.isMember }),
+    })),
   );
   const stores = readings.flatMap(({ node, elapsed, stores }) =>
     stores.map(({ path, syncs, milliseconds }) => ({
@@ -126,7 +141,7 @@ export function figuresOf(
   return {
     nodes,
     handlers: handlers.sort((a, b) => shareOf(b) - shareOf(a)),
-    actors: actors.sort((a, b) => shareOf(b) - shareOf(a)),
+    actors: actors.sort((a, b) => shareOf(b) + b.pausedShare - shareOf(a) - a.pausedShare),
     stores: stores.sort((a, b) => b.diskShare - a.diskShare),
   };
 }

@@ -3,6 +3,7 @@
  * call on to the telemetry of a benchmark that has its own.
  *
  * A sampled message carries the time of its send in its context, so its wait includes the time in the ring between two threads.
+ * The handlers of a composed protocol run inside its member's steps, and report through `handlerTiming`.
  */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
@@ -14,6 +15,17 @@ import {
   type MessageContext,
 } from '@troupe/actors';
 import type { BareKernel, Cell } from '@troupe/actors/host';
+import { type HandlerTimer, handlerTiming } from '@troupe/protocol/internal';
+import {
+  type ActorCalls,
+  addRunning,
+  count,
+  type HandlerCalls,
+  type NodeReading,
+  noCalls,
+  type StoreSyncs,
+  timeOf,
+} from './node-reading.ts';
 
 const SENT_AT = 'troupe.bench.sent';
 /** The channels of `traceSync` in `@troupe/storage`. */
@@ -27,64 +39,30 @@ const ACTORS_MAX = 100_000;
 /** The busiest actors that a node reports. */
 const ACTORS_REPORTED = 20;
 
-/** The calls of one handler or one actor. Times are sums in milliseconds. */
-export interface Calls {
-  calls: number;
-  /** Until the handlers returned or reached their first `await`, without the handlers that ran inside them. */
-  running: number;
-  /** From the first `await` to the end. For an actor, overlapping calls count once. */
-  awaiting: number;
-  /** The longest `running` of one call. */
-  longest: number;
-  /** From the send to the start of the handler, for the `stamped` calls whose message had a send time. */
-  waited: number;
-  stamped: number;
-}
-
-export interface HandlerCalls extends Calls {
-  readonly definition: string;
-  readonly handler: string;
-}
-
-export interface ActorCalls extends Calls {
-  readonly actor: string;
-  readonly definition: string;
-}
-
-export interface StoreSyncs {
-  readonly path: string;
-  syncs: number;
-  milliseconds: number;
-}
-
-/** What a node has measured. Times are in milliseconds. */
-export interface NodeReading {
-  readonly node: string;
-  readonly elapsed: number;
-  /** The time in which the event loop was not waiting. */
-  readonly active: number;
-  readonly cpu: number;
-  /** The number of actors that handled a message. */
-  readonly actorCount: number;
-  readonly handlers: readonly HandlerCalls[];
-  readonly actors: readonly ActorCalls[];
-  readonly stores: readonly StoreSyncs[];
-}
-
 interface ActorRecord extends ActorCalls {
   /** The calls that are awaiting, and since when there has been one. */
   open: number;
   openSince: number;
+  /** The calls whose handler has finished without a reply, and since when they have paused the actor. */
+  pending: number;
+  pausedSince: number | undefined;
 }
 
-export const noCalls = (): Calls => ({ calls: 0, running: 0, awaiting: 0, longest: 0, waited: 0, stamped: 0 });
+/** A handler of a composed protocol that is running. */
+interface ComposedCall {
+  readonly handler: string;
+  readonly isResumed: boolean;
+  readonly start: number;
+  /** The value of `#nested` before it. */
+  readonly outer: number;
+}
 
-export const timeOf = ({ running, awaiting }: Calls): number => running + awaiting;
-
-class NodeObserver implements Interceptor {
+class NodeObserver implements Interceptor, HandlerTimer {
   readonly #kernel: BareKernel;
   readonly #inner: Interceptor | undefined;
   readonly #handlers = new Map<Cell['type'], HandlerCalls[]>();
+  readonly #composed = new Map<Cell['type'], Map<string, HandlerCalls>>();
+  readonly #running: ComposedCall[] = [];
   /** An entity or a consumer has a new stand-in for a cell in each call, so its key is its name. */
   readonly #actors = new Map<Cell | string, ActorRecord>();
   readonly #stores = new Map<string, StoreSyncs>();
@@ -102,6 +80,7 @@ class NodeObserver implements Interceptor {
     this.#inner = kernel.current.interceptor;
     this.#startedAt = this.#now();
     kernel.current.interceptor = this;
+    handlerTiming.timer = this;
     subscribe(SYNC_START, this.#onSyncStart);
     subscribe(SYNC_END, this.#onSyncEnd);
   }
@@ -109,14 +88,16 @@ class NodeObserver implements Interceptor {
   finish(): NodeReading {
     const { current, name } = this.#kernel;
     if (current.interceptor === this) current.interceptor = this.#inner;
+    handlerTiming.timer = undefined;
     unsubscribe(SYNC_START, this.#onSyncStart);
     unsubscribe(SYNC_END, this.#onSyncEnd);
     const now = this.#now();
     const { user, system } = process.threadCpuUsage(this.#cpu);
     const { active } = performance.eventLoopUtilization(this.#utilization);
-    const actors = Array.from(this.#actors.values(), ({ open, openSince, ...actor }) => ({
+    const actors = Array.from(this.#actors.values(), ({ open, openSince, pending, pausedSince, ...actor }) => ({
       ...actor,
       awaiting: actor.awaiting + (open > 0 ? now - openSince : 0),
+      paused: (actor.paused ?? 0) + now - (pausedSince ?? now),
     }));
     return {
       node: name,
@@ -124,8 +105,8 @@ class NodeObserver implements Interceptor {
       active,
       cpu: (user + system) / 1_000,
       actorCount: actors.length,
-      handlers: [...this.#handlers.values()].flat(),
-      actors: actors.sort((a, b) => timeOf(b) - timeOf(a)).slice(0, ACTORS_REPORTED),
+      handlers: [...this.#handlers.values(), ...this.#composed.values().map((each) => [...each.values()])].flat(),
+      actors: actors.sort((a, b) => timeOf(b) + b.paused - timeOf(a) - a.paused).slice(0, ACTORS_REPORTED),
       stores: [...this.#stores.values()],
     };
   }
@@ -149,9 +130,18 @@ class NodeObserver implements Interceptor {
     const actor = this.#actorOf(cell);
     const sentAt = context?.[SENT_AT];
     let awaitingSince: number | undefined;
+    let isPending = false;
+    let hasEnded = false;
+    /** `end` follows immediately, unless the handler has returned `ctx.later`. */
+    const onFinished = (now: number): void => {
+      if (hasEnded || isPending) return;
+      isPending = true;
+      if (++actor.pending >= (cell.mailbox?.capacity ?? Infinity)) actor.pausedSince ??= now;
+    };
     const stopAwaiting = (): void => {
       if (awaitingSince === undefined) return;
       const now = this.#now();
+      onFinished(now);
       handler.awaiting += now - awaitingSince;
       if (--actor.open === 0) actor.awaiting += now - actor.openSince;
       awaitingSince = undefined;
@@ -174,16 +164,46 @@ class NodeObserver implements Interceptor {
           if (actor.open++ === 0) actor.openSince = end;
           // With `ctx.later`, the actor is free again before `end` is called.
           if (result instanceof Promise) result.then(stopAwaiting, stopAwaiting);
-        }
+        } else onFinished(end);
       }
     };
     return {
       run,
-      end(hasFailed, error) {
+      end: (hasFailed, error) => {
+        hasEnded = true;
         stopAwaiting();
+        if (isPending) this.#onReply(actor, cell);
+        isPending = false;
         inner?.end(hasFailed, error);
       },
     };
+  }
+
+  enter(handler: string, isResumed = false): void {
+    this.#running.push({ handler, isResumed, start: this.#now(), outer: this.#nested });
+    this.#nested = 0;
+  }
+
+  exit(): void {
+    const { handler, isResumed, start, outer } = this.#running.pop() as ComposedCall;
+    const elapsed = this.#now() - start;
+    const running = elapsed - this.#nested;
+    this.#nested = outer + elapsed;
+    const cell = this.#kernel.current.cell();
+    if (cell === undefined) return;
+    const calls = this.#composed
+      .getOrInsertComputed(cell.type, () => new Map())
+      .getOrInsertComputed(handler, () => ({ definition: cell.type.name, handler, isComposed: true, ...noCalls() }));
+    if (!isResumed) calls.calls++;
+    addRunning(calls, running);
+    addRunning(this.#actorOf(cell), running);
+  }
+
+  #onReply(actor: ActorRecord, { mailbox }: Cell): void {
+    actor.pending--;
+    if (actor.pausedSince === undefined || actor.pending >= mailbox.capacity) return;
+    actor.paused = (actor.paused ?? 0) + this.#now() - actor.pausedSince;
+    actor.pausedSince = undefined;
   }
 
   readonly #onSyncStart = (sync: unknown): void => void this.#syncs.set(sync as object, this.#now());
@@ -204,7 +224,12 @@ class NodeObserver implements Interceptor {
     const key = 'ref' in cell ? cell : String(cell);
     let actor = this.#actors.get(key);
     if (actor !== undefined) return actor;
-    actor = { actor: String(cell), definition: cell.type.name, ...noCalls(), open: 0, openSince: 0 };
+    const identity = {
+      actor: String(cell),
+      definition: cell.type.name,
+      ...(cell.type.core && { isMember: true as const }),
+    };
+    actor = { ...identity, ...noCalls(), open: 0, openSince: 0, pending: 0, pausedSince: undefined };
     if (this.#actors.size < ACTORS_MAX) this.#actors.set(key, actor);
     return actor;
   }
@@ -212,15 +237,6 @@ class NodeObserver implements Interceptor {
   #now(): number {
     return this.#kernel.host.clock.now();
   }
-}
-
-function count(calls: Calls, running: number, waited: number | undefined): void {
-  calls.calls++;
-  calls.running += running;
-  calls.longest = Math.max(calls.longest, running);
-  if (waited === undefined) return;
-  calls.waited += waited;
-  calls.stamped++;
 }
 
 function withoutStamp(context: MessageContext | undefined): MessageContext | undefined {
