@@ -14,6 +14,7 @@ import { setImmediate } from 'node:timers';
 import type { Milliseconds } from '@troupe/actors';
 import { encodeOutcome, functionOf, nodeInspector } from '@troupe/actors/internal';
 import type { LateErrors } from './late-errors.ts';
+import { flushOutput, hasUnwrittenOutput } from './output.ts';
 import { POLL_MAX, Polling } from './polling.ts';
 import type { PoolLink } from './pool-link.ts';
 import { sharedNow } from './shared-clock.ts';
@@ -141,12 +142,4 @@ export class TaskLoop {
     this.polling.onEnded(hasTask);
     return hasTask;
   }
-}
-
-const hasUnwrittenOutput = (): boolean => process.stdout.writableLength > 0 || process.stderr.writableLength > 0;
-
-/** Flushes stdout and stderr, so that the output of a task or an import appears before its outcome. */
-export function flushOutput(done: (value?: unknown) => void): void {
-  if (hasUnwrittenOutput()) process.stdout.write('', () => process.stderr.write('', done));
-  else done();
 }
