@@ -26,6 +26,17 @@ onEveryHost("an actor on the caller's thread sees no AsyncLocalStorage store", {
     await expectNoStoreIn('sync', 'before await', 'after await', 'timer');
   });
 
+  it.each(['return', 'throw', 'promise'] as const)('that a plain handler has entered before a %s', async (end) => {
+    const [one, other] = [await spawn(), await spawn()];
+    for (let round = 0; round < 20; round++) {
+      one.tell.enteringSync(end);
+      one.tell.sync('same actor');
+      other.tell.sync('other actor');
+    }
+    await Promise.all([one.ask.sync('last'), other.ask.sync('last')]);
+    await expectNoStoreIn('same actor', 'other actor');
+  });
+
   it('in init and hooks', async () => {
     const actor = await spawn();
     await request.run('ann', () => actor.ask.fail()).catch(() => {});
@@ -62,6 +73,7 @@ it.each([[[]], [['--no-async-context-frame']]])(
       request.run('importer', async () => {
         const { createSystem, defineActor } = require('troupe');
         const on = {
+          enter: () => request.enterWith('handler'),
           sync: () => request.getStore(),
           async later(_state, _payload, ctx) {
             await null;
@@ -73,6 +85,7 @@ it.each([[[]], [['--no-async-context-frame']]])(
         };
         await using system = await createSystem();
         const actor = await system.spawn(defineActor({ url: 'test:' }, 'A', { init: () => ({}), on }));
+        actor.tell.enter();
         console.log(await actor.ask.sync(), await actor.ask.later(), await actor.ask.state());
       });`;
     const output = execFileSync(process.execPath, [...flags, '--input-type=commonjs', '--eval', program], {

@@ -39,13 +39,14 @@ export interface Interceptor {
   capture(): MessageContext | undefined;
   /** Called before the handler of each tell and ask, but not before hooks and signals. */
   begin(message: InterceptedMessage): Handling | undefined;
-  /** Runs a step of a stream in the context of the ask that opened the stream. */
+  /** Runs a step of a stream, or work of `ctx.later`, in the context of the message that began it. */
   resume<R>(context: MessageContext, step: () => R): R;
 }
 
-/** Calls the handler of the incarnation's current message through an interceptor, and returns its result. */
-export function intercept(interceptor: Interceptor, ctx: Incarnation, kind: number, payload: unknown): unknown {
+/** Calls the handler of the incarnation's current message through the node's interceptor, and returns its result. */
+export function intercept(ctx: Incarnation, kind: number, payload: unknown): unknown {
   const { cell, askRequest } = ctx;
+  const interceptor = cell.kernel.current.interceptor as Interceptor;
   const index = kind & KIND_MASK;
   const handler = cell.handlers[index] as HandlerFunction;
   const context = (askRequest ?? ctx.held)?.context;

@@ -40,6 +40,26 @@ const hasFrames = undoesEnterWith();
 const empty = hasFrames ? () => shared : emptyResource;
 const frames = hasFrames ? shared.runInAsyncScope(findFrames) : undefined;
 
+/** The implementation of `AsyncScope.call`. */
+export const callAndRestoreContext: AsyncScope['call'] =
+  frames === undefined
+    ? (body, first, second, third) =>
+        new AsyncResource('Troupe', { requireManualDestroy: true }).runInAsyncScope(
+          body,
+          undefined,
+          first,
+          second,
+          third,
+        )
+    : (body, first, second, third) => {
+        const outer = frames.current();
+        try {
+          return body(first, second, third);
+        } finally {
+          frames.set(outer);
+        }
+      };
+
 /** Creates an `AsyncScope` that is backed by `AsyncLocalStorage`. For use by hosts. */
 export function asyncScope(): AsyncScope {
   const storage = new AsyncLocalStorage<object>();
@@ -59,6 +79,7 @@ export function asyncScope(): AsyncScope {
         frames.set(outer);
       }
     },
+    call: callAndRestoreContext,
     get: () => storage.getStore(),
     outside: (body) => empty().runInAsyncScope(body),
     // Entering the shared resource fires the `before` hook in the middle of the calling segment.

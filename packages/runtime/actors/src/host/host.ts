@@ -50,6 +50,8 @@ export interface Turns {
 export interface AsyncScope {
   /** Runs `body`, and the asynchronous work that it starts, in an empty async context with `value` as the scope. */
   run<R>(value: object, body: () => R): R;
+  /** Calls `body` in the current async context, and then undoes its changes to that context, such as an `enterWith`. */
+  call<A, B, C, R>(body: (first: A, second: B, third: C) => R, first: A, second: B, third: C): R;
   /** Returns the current scope's value. */
   get(): object | undefined;
   /** Runs `body` in an empty async context: outside any scope and any `AsyncLocalStorage` of the application. */
