@@ -1,7 +1,7 @@
-import { defineActor } from 'troupe';
+import { defineActor, Refusal } from 'troupe';
 import { describe, expect, it } from 'vitest';
 import { collect } from '../collect.ts';
-import { Cart, NotFound, TestingCart, UnstartableCart } from './fixtures/onlooker.ts';
+import { Cart, NotFound, OtherNotFound, Shop, SoldOut, TestingCart, UnstartableCart } from './fixtures/onlooker.ts';
 import { onEveryHost } from './hosts.ts';
 
 onEveryHost('errors that do not restart an actor', {}, (stage) => {
@@ -19,6 +19,20 @@ onEveryHost('errors that do not restart an actor', {}, (stage) => {
     await expect(cart.ask.unreadable()).rejects.toThrow('broken');
     await expect(cart.stream.unsendableItem().next()).rejects.toMatchObject(refused);
     expect(await cart.ask.add()).toBe(2);
+  });
+
+  it('an error of a listed class arrives as an instance of that class', async () => {
+    const shop = await stage.system.spawn(Shop, undefined, { node: stage.there });
+    const classesOf = (error: unknown) =>
+      [NotFound, OtherNotFound, SoldOut, Refusal].filter((type) => error instanceof type);
+    expect(await shop.ask.raise('NotFound').catch(classesOf)).toEqual([NotFound]);
+    expect(await shop.ask.raise('OtherNotFound').catch(classesOf)).toEqual([OtherNotFound]);
+    expect(await shop.ask.raise('SoldOut').catch(classesOf)).toEqual([SoldOut, Refusal]);
+    expect(await shop.ask.raise('Discontinued').catch(classesOf)).toEqual([NotFound]);
+    expect(await shop.ask.raise('Discontinued').catch((error) => error.constructor.name)).toBe('Discontinued');
+    expect(await shop.ask.raise('SoldOut').catch(({ item }) => item)).toBe('tea');
+    expect(classesOf((await shop.ask.describe()).cause)).toEqual([NotFound]);
+    expect(await collect((await spawn(Cart)).stream.missingItem()).catch(classesOf)).toEqual([NotFound]);
   });
 
   describe.each([Cart, TestingCart])('with the rejects option of $name', (definition) => {

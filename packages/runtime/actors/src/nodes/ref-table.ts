@@ -28,6 +28,7 @@ const STOPPED_MAX = 1_024;
 type SealedRefData = readonly [...RefData, seal?: number, restoredIdentity?: string];
 
 export class RefTable implements ReferenceHook {
+  readonly isForMessages = true;
   declare private readonly kernel: Kernel;
   private readonly exports = new Map<number, Cell>();
   /** Caches the last lookup in `exports`, since consecutive messages often have the same target. */

@@ -37,6 +37,7 @@ const CHAIN_MAX = 1_024;
 const REF_TEXT_MAX = 65_536;
 
 export class Addresses implements ReferenceHook {
+  readonly isForMessages = true;
   private readonly kernel: Kernel;
   private readonly self: Identity;
   private readonly table: NodeTable;
