@@ -3,7 +3,7 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import { type AskOptions, createSystem, move, type RefOf, Refusal, share } from 'troupe';
+import { type AskOptions, createSystem, move, type RefOf, Refusal, share, type TroupeError } from 'troupe';
 import { nats } from 'troupe/nats';
 import { hasNatsServer, startNats } from 'troupe/nats/testing';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -156,9 +156,13 @@ for (const [placement, start] of Object.entries(PLACEMENTS)) {
       const request = { name: 'echoLater', argument: 1 } as const;
       const reply = send(request, { signal: controller.signal });
       controller.abort('no longer needed');
-      const cancelled = { kind: 'cancelled', cause: 'no longer needed' };
-      await expect(reply).rejects.toMatchObject(cancelled);
-      await expect(send(request, { signal: controller.signal })).rejects.toMatchObject(cancelled);
+      const { code, kind, cause } = (await reply.catch((error) => error)) as TroupeError;
+      expect({ [code]: kind, cause }).toBeOneOf([
+        { TROUPE_ASK_CANCELLED: 'outcome-unknown', cause: 'no longer needed' },
+        { TROUPE_COMPUTE_CANCELLED: 'cancelled', cause: 'no longer needed' },
+      ]);
+      const unsent = send(request, { signal: controller.signal });
+      await expect(unsent).rejects.toMatchObject({ kind: 'cancelled', cause: 'no longer needed' });
       expect(await send(request)).toBe(1);
     });
   });

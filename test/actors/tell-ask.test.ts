@@ -126,6 +126,19 @@ onEveryHost('tell and ask', {}, (stage) => {
         });
     });
 
+    it('has an unknown outcome if it times out or is cancelled after it was sent', async () => {
+      const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
+      const leaving = new AbortController();
+      const limits = [{ timeout: 20 }, { signal: leaving.signal }, { signal: AbortSignal.abort() }];
+      const naps = limits.map((options) => worker.ask.nap(60_000, options).catch(({ code, kind }) => [code, kind]));
+      leaving.abort();
+      expect(await Promise.all(naps)).toEqual([
+        ['TROUPE_ASK_TIMEOUT', 'outcome-unknown'],
+        ['TROUPE_ASK_CANCELLED', 'outcome-unknown'],
+        ['TROUPE_ASK_CANCELLED', 'cancelled'],
+      ]);
+    });
+
     it('can share its signal with many others, which leave no listener on it', async () => {
       const worker = await stage.system.spawn(Worker, undefined, { node: stage.there });
       const ending = new AbortController();
@@ -134,7 +147,7 @@ onEveryHost('tell and ask', {}, (stage) => {
       expect(getEventListeners(signal, 'abort')).toEqual([]);
       const naps = Promise.allSettled(Array.from({ length: 20 }, () => worker.ask.nap(60_000, { signal })));
       ending.abort();
-      for (const outcome of await naps) expect(outcome).toMatchObject({ reason: { kind: 'cancelled' } });
+      for (const outcome of await naps) expect(outcome).toMatchObject({ reason: { kind: 'outcome-unknown' } });
       expect(getEventListeners(signal, 'abort')).toEqual([]);
     });
   });

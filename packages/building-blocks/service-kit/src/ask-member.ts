@@ -12,6 +12,8 @@ export type Outcome<Reply> =
   | { readonly kind: 'unknown'; readonly error: unknown };
 
 const UNDELIVERED = new Set(['TROUPE_MAILBOX_FULL', 'TROUPE_REFUSED', 'TROUPE_DEAD_REF']);
+/** The kinds of requests that change nothing. */
+const READS = new Set<unknown>(['read', 'status']);
 
 /**
  * Asks a member. Never rejects. A request may serve many callers, so it does not inherit the deadline of the message
@@ -26,8 +28,14 @@ export async function askMember<Request, Reply>(
   try {
     return { kind: 'replied', reply: await host.detached(() => member.ask.request(request, options)) };
   } catch (error) {
+    if (READS.has((request as { readonly kind?: unknown }).kind)) markAsRead(error);
     return { kind: isUndelivered(error) ? 'unreached' : 'unknown', error: unwrapRejection(error) };
   }
+}
+
+/** Changes the kind of an ask's timeout from `outcome-unknown` to `timeout`, because its request changes nothing. */
+export function markAsRead(error: unknown): void {
+  if (isTroupeError(error, 'TROUPE_ASK_TIMEOUT')) error.kind = 'timeout';
 }
 
 /** Whether an ask that failed with this error never reached a handler. */

@@ -1,6 +1,6 @@
 /** The members of a service, as one handle sees them. */
 import type { NodeId } from '@troupe/protocol';
-import { unwrapRejection } from '../ask-member.ts';
+import { markAsRead, unwrapRejection } from '../ask-member.ts';
 import type { Cancel, ClientHost } from '../client-host.ts';
 import { serviceError } from '../errors.ts';
 import { watchMembers } from '../groups/member-actors.ts';
@@ -110,6 +110,7 @@ export class Members {
       this.listed = reply.members;
       return { ...reply, node: ref.node };
     } catch (error) {
+      markAsRead(error);
       throw unwrapRejection(error);
     }
   }

@@ -73,7 +73,7 @@ export class ReceivedErrors {
   }
 }
 
-/** Whether the call that failed with this error may have had an effect. An ask's timeout makes no promise. */
+/** Whether the call that failed with this error may have had an effect. In 0.9, no ask's error has that kind. */
 const isOutcomeUnknown = (error: unknown): boolean =>
   isTroupeError(error) &&
   (error.kind === 'outcome-unknown' || error.code === 'TROUPE_ASK_TIMEOUT' || error.code === 'TROUPE_ASK_CANCELLED');
