@@ -58,22 +58,37 @@ const Traced = defineActor(import.meta, 'Traced', {
         trace.getTracer('test').startSpan('query').end();
         throw new Error('No such row.');
       }),
+    wake: (_state, _none: undefined, ctx) => ctx.unstashAll(),
+    async *follow(_state, _none: undefined, ctx) {
+      yield* ctx.later(async function* () {
+        await ctx.sleep(1);
+        yield trace.getTracer('test').startSpan('read').end();
+      });
+      ctx.self.tell.wake();
+      yield* ctx.stash();
+      trace.getTracer('test').startSpan('step').end();
+    },
   },
 });
 
-it("a handler's span is the parent of the spans of its work, ends after them, and has the work's error", async () => {
+it("a handler's span encloses its work and has its error, and a stream keeps its reader's span while it waits", async () => {
   const file = join(testDirectory(), 'spans.jsonl');
   vi.stubEnv('SPANS_FILE', file);
   await using system = await createSystem({ nodes: 'inline' });
   await instrument(system, { tracing: new URL('./fixtures/tracing.ts', import.meta.url) });
   const actor = await system.spawn(Traced);
   await expect(trace.getTracer('test').startActiveSpan('request', () => actor.ask.load())).rejects.toThrow('row');
+  await trace.getTracer('test').startActiveSpan('request', () => Array.fromAsync(actor.stream.follow()));
   await system.drain();
   const spans: ExportedSpan[] = readFileSync(file, 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line));
-  expect(spans).toMatchObject([
+  const stream = spans.find(({ name }) => name === 'Traced.follow') as ExportedSpan;
+  expect(stream.parentId).toBeDefined();
+  const ofStream = spans.filter(({ parentId }) => parentId === stream.parentId).map(({ name }) => name);
+  expect(ofStream.sort()).toEqual(['Traced.follow', 'Traced.wake', 'read', 'step']);
+  expect(spans.slice(0, 2)).toMatchObject([
     { name: 'query', parentId: spans[1]?.spanId },
     { name: 'Traced.load', status: { code: SpanStatusCode.ERROR } },
   ]);
