@@ -10,13 +10,13 @@ import { eventually, newCluster, processesOf, sharedBroker } from './fixtures/sy
 
 it('uses new formats without a cluster', async () => {
   await using system = await createSystem({ nodes: 'inline' });
-  expect([clusterSupports(system, '0.9'), clusterSupports(system.kernel, '0.9')]).toEqual([true, true]);
+  expect([clusterSupports(system, '0.10'), clusterSupports(system.kernel, '0.10')]).toEqual([true, true]);
 });
 
 it('waits with new formats while a process has neither a view nor a peer', async () => {
   const seen: boolean[] = [];
   async function run(world: MeshWorld): Promise<void> {
-    const read = async () => seen.push(await world.call('a', ({ system }) => clusterSupports(system, '0.9')));
+    const read = async () => seen.push(await world.call('a', ({ system }) => clusterSupports(system, '0.10')));
     await untilConnected(world);
     await read();
     for (const name of world.processes) world.kill(name);
@@ -42,15 +42,15 @@ describe.skipIf(!hasNatsServer())('new formats in a cluster (needs nats-server)'
 
     const earlier = await connect({ servers });
     const heartbeat = { wire: 2, cluster: 'levels', process: 'b', incarnation: 'b'.repeat(16), view: 0, isLast: false };
-    earlier.publish('troupe.levels.heartbeats', JSON.stringify({ ...heartbeat, level: 6, lowest: 6 }));
+    earlier.publish('troupe.levels.heartbeats', JSON.stringify({ ...heartbeat, level: 7, lowest: 7 }));
     await earlier.drain();
     await eventually(() => expect(a.logs.join()).toContain('an earlier release of Troupe has joined'));
     expect(await probe.ask.isOn()).toBe(false);
     const c = await join('c');
-    await eventually(() => expect(clusterSupports(c, '0.9')).toBe(false));
+    await eventually(() => expect(clusterSupports(c, '0.10')).toBe(false));
 
     await join('b');
-    await eventually(async () => expect([await probe.ask.isOn(), clusterSupports(c, '0.9')]).toEqual([true, true]));
+    await eventually(async () => expect([await probe.ask.isOn(), clusterSupports(c, '0.10')]).toEqual([true, true]));
   });
 
   it('are on from the start, although a member of this release is unreachable', async () => {
@@ -59,7 +59,7 @@ describe.skipIf(!hasNatsServer())('new formats in a cluster (needs nats-server)'
     await using _a = await join('a', {}, { servers: proxy.url });
     proxy.cut();
     const b = await join('b');
-    expect([processesOf(b), clusterSupports(b, '0.9')]).toEqual([['a', 'b'], true]);
+    expect([processesOf(b), clusterSupports(b, '0.10')]).toEqual([['a', 'b'], true]);
     proxy.heal();
   });
 });

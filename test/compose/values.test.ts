@@ -1,5 +1,5 @@
 /** The values that the members of a protocol exchange. */
-import { createSystem, move, type System } from 'troupe';
+import { createSystem, move } from 'troupe';
 import { protocol } from 'troupe/compose';
 import { explore } from 'troupe/sim';
 import { simulation, UNIQUE_IDS } from 'troupe/workloads';
@@ -14,17 +14,11 @@ cycle['self'] = cycle;
 const LARGE = Array.from({ length: 100 }, (_, id) => ({ id }));
 const VALUES = [new Date(5), /a/g, cycle, new Float16Array([1.5]), new RangeError('Sent.'), Buffer.from('hi'), LARGE];
 const NODES = replicas(['a', 'b', 'c'], 'main');
-const LEVEL_OF_0_8 = 6;
 
 const main = async () => {
   const system = await createSystem();
   return { system, ask: (await Diary.start(system, { nodes: NODES, storage: { directory: '/data' } })).ask };
 };
-
-function setFeatureLevel(system: System, featureLevel: number | undefined): void {
-  const value = featureLevel === undefined ? undefined : { featureLevel };
-  Object.defineProperty(system.kernel.nodes, 'remote', { value, configurable: true });
-}
 
 it('arrive in writes, results, refusals, upon and until, and outlast a crash and a stop', async () => {
   await simulateProcesses({ processes: { a: main } }, async (world) => {
@@ -69,21 +63,6 @@ it('leave a core that the simulator and the explorer can copy and replay', async
   });
   expect(await violationOf(simulation(core, UNIQUE_IDS, { needsAll: true }), 5)).toBeUndefined();
   expect((await explore(simulation(core, UNIQUE_IDS, { needsAll: true }))).verdict).toBe('holds');
-});
-
-it('are plain data while a process runs release 0.8', async () => {
-  await using system = await createSystem({ nodes: 'inline' });
-  await using handle = await Diary.start(system, { nodes: NODES, storage: 'memory' });
-  const { ask } = handle;
-  const rejection = { code: 'TROUPE_NOT_PLAIN_DATA', message: expect.stringContaining('Upgrade every process') };
-  setFeatureLevel(system, LEVEL_OF_0_8);
-  expect(await ask.add(LARGE)).toEqual([LARGE, LARGE, LARGE]);
-  await expect(ask.addDate()).rejects.toMatchObject({ ...rejection, kind: 'invalid' });
-  await expect(ask.stamp()).rejects.toMatchObject({ ...rejection, kind: 'outcome-unknown' });
-  setFeatureLevel(system, undefined);
-  expect(await ask.stamp()).toEqual(new Date(3));
-  await ask.addDate();
-  expect(await ask.entries()).toEqual([LARGE, 'stamp', 'stamp', new Date(5)]);
 });
 
 it('exclude refs, proxies and moved or shared memory, in small and large payloads', async () => {

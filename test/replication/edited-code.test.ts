@@ -171,7 +171,7 @@ it('lets a member catch up after an edit, although a witness has crashed since',
   });
 });
 
-it('works with a slow peer that reports no code, as the previous release does', async () => {
+it('works with a slow peer that reports no code, because its source files are unknown', async () => {
   const main = (sources: object) =>
     mainOf(defineReplicated(metaOf('Bank', sources), 'Bank', bankTable(0, durableCausal()), 'broadcast') as Any, {
       processes: [...'ab'],

@@ -36,8 +36,6 @@ export class SessionEpisode {
   readonly #readers: Reader<Request, never[]>[];
   readonly #dropsIdleSession: boolean;
   readonly #calls = new Map<number, Call>();
-  /** Whether a process of release 0.8 joins and leaves. Commands may then overtake each other. */
-  readonly #hasOlderRelease: boolean;
   #pending = 0;
   #lastApplied = -1;
 
@@ -47,7 +45,7 @@ export class SessionEpisode {
       apply: (_state, command) => {
         const call = this.#callOf(command);
         run.expect(`whether a command (${call.outcome}) is applied again or too late`, !!call.isFinal, false);
-        const isLate = idOf(command) < this.#lastApplied && !this.#hasOlderRelease;
+        const isLate = idOf(command) < this.#lastApplied;
         run.expect('whether a command is applied after a later one', isLate, false);
         this.#lastApplied = Math.max(this.#lastApplied, idOf(command));
         call.isApplied = call.isFinal = true;
@@ -61,8 +59,6 @@ export class SessionEpisode {
       },
     });
     const { group, commandBytesMax } = this.#server;
-    this.#hasOlderRelease = run.deal('older release', [false, false, true]);
-    if (this.#hasOlderRelease) group.readsTrailers = () => !run.oneIn(3, 'older process');
     const dropsIdleSession = (this.#dropsIdleSession = run.deal('drops idle session', [false, true]));
     this.#proposer = new Proposer(
       group,

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { ticks } from '@troupe/protocol';
 import { type LogIndex, plainFromBytes, plainToBytes, type SessionResult } from '@troupe/state-machine';
 import { describe, expect, it } from 'vitest';
-import { BlockReader, BlockWriter, hasTrailer } from './block.ts';
+import { BlockWriter, hasTrailer } from './block.ts';
 import { memberMachine } from './member-machine.ts';
 
 const machine = memberMachine<number[], number | string, null, number, number[]>(
@@ -62,12 +62,6 @@ describe.each([
 
   it('show whether they have a trailer before they are decoded', () => {
     expect([blockOf([4, 5], 0), blockOf([4, 5])].map(hasTrailer)).toEqual([true, false]);
-  });
-
-  it('reach a reader that knows no trailers', () => {
-    const values: unknown[] = [];
-    new BlockReader().each(blockOf([4, 5], 4), () => (_number, value) => values.push(value));
-    expect(values).toEqual([4, 5].map((sequence) => commandOf(sequence)));
   });
 });
 

@@ -24,7 +24,6 @@ import {
   startQueued,
   startTask,
 } from './caller.ts';
-import { readableAnswers } from './carried.ts';
 import { checksumOf } from './checksums.ts';
 import type { Group, PartOptions, ProtocolDefinition, ProtocolOptions, Tables, Testable } from './definition.ts';
 import {
@@ -321,7 +320,7 @@ function release(step: Step, items: Held): boolean {
     } else if (held.to === step.state.self) onAnswers(step, held.to, held.message);
     else
       for (const page of pagesOf(held.message.answers, ({ reply }) => reply))
-        step.out.send(held.to, { ...held.message, answers: readableAnswers(step.state, page) });
+        step.out.send(held.to, { ...held.message, answers: page });
   }
   return hasCauses;
 }

@@ -9,7 +9,6 @@
  * split into pages, and a save rewrites only the last. The entries before the stored checkpoint no longer count.
  */
 
-import { clusterSupports } from '@troupe/actors/internal';
 import { nextPause } from '@troupe/protocol/internal';
 import { Caller } from '@troupe/service-kit/internal';
 import { pack, unpack } from '../data/record.ts';
@@ -87,7 +86,7 @@ export class ToldEntities implements HeldCalls {
     const entry = JSON.stringify(id);
     const isListed = this.current.has(entry);
     this.current.set(entry, true);
-    if (isListed || !clusterSupports(this.gate.activation.kernel, '0.9')) return;
+    if (isListed) return;
     this.entries.push(entry);
     this.hasUnsaved = true;
     this.gate.held = this;

@@ -3,8 +3,6 @@ export class ClientSession {
   readonly id: number;
   /** The replicas have dropped the session, so they reject all its commands. */
   isExpired = false;
-  /** A command below this number may have been sent without a trailer, and overtaken. It must not be rejected for that. */
-  unorderedBelow = 0;
   private next = 0;
   private below = 0;
   private readonly ended = new Set<number>();

@@ -7,7 +7,7 @@ import type { SessionCommand, SessionResult } from '@troupe/state-machine';
 import type { Measured } from '@troupe/state-machine/internal';
 import { BlockWriter, sizeOfBlock } from '../block.ts';
 import { type ReceivedResult, resultReceiver, type SentResult } from '../result-blocks.ts';
-import { asTree, copyCall } from '../stored-values.ts';
+import { copyCall } from '../stored-values.ts';
 import { ClientSession } from './client-session.ts';
 import { Dispatcher } from './dispatcher.ts';
 import { type PendingCall, unsettled } from './pending-call.ts';
@@ -213,7 +213,6 @@ export class Proposer<Request, Reply> {
     let session: ClientSession | undefined;
     let answeredBelow = 0;
     let next = 0;
-    let isOrdered = false;
     const endBlock = (): void => {
       if (!blocks.isEmpty) {
         const data = blocks.taken();
@@ -230,30 +229,23 @@ export class Proposer<Request, Reply> {
         if (session !== itemSession) {
           endBlock();
           answeredBelow = itemSession.answeredBelow;
-          isOrdered = sequence >= itemSession.unorderedBelow && this.group.readsTrailers();
-          const awaited = isOrdered ? itemSession.awaitedBelow(sequence) - answeredBelow : undefined;
-          blocks.begin(itemSession.id, answeredBelow, awaited);
+          blocks.begin(itemSession.id, answeredBelow, itemSession.awaitedBelow(sequence) - answeredBelow);
           session = itemSession;
         }
-        isHandled = this.addToBlock(item, sequence - answeredBelow, isOrdered);
+        isHandled = this.addToBlock(item, sequence - answeredBelow);
         if (!isHandled) endBlock();
       }
-      if (!isOrdered) itemSession.unorderedBelow = Math.max(itemSession.unorderedBelow, next);
     }
     endBlock();
     return entries;
   }
 
-  /**
-   * Returns false if the command needs a new block. Fails a command that fits in no block.
-   *
-   * @param hasTrailer whether the block follows the message rule, and not that of release 0.8
-   */
-  private addToBlock(item: PendingCall, number: number, hasTrailer: boolean): boolean {
+  /** Returns false if the command needs a new block. Fails a command that fits in no block. */
+  private addToBlock(item: PendingCall, number: number): boolean {
     const { blocks } = this;
     if (blocks.size >= SHARED_BYTES.value) return false;
     try {
-      if (blocks.add(number, hasTrailer ? item.data : asTree(item.data))) return true;
+      if (blocks.add(number, item.data)) return true;
     } catch (error) {
       item.fail(this.malformed(error));
       return true;

@@ -39,8 +39,6 @@ export abstract class ReplicaGroup<Request, Reply> {
   commitLatency: { observe(milliseconds: number): void } | undefined;
   /** @internal Screens commands while a replica is out of memory. */
   admission: Admission | undefined;
-  /** @internal Whether every replica reads the trailer of a block, which keeps a session's commands in order. */
-  readsTrailers = (): boolean => true;
   private readonly listeners = new Set<(leader: NodeId) => void>();
   private knownLeader: NodeId | null = null;
   private term = 0;

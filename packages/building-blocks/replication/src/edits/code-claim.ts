@@ -1,7 +1,7 @@
 /** What members report about their code, and which of two members with different code must give up. */
 import { type Code, editedKeys, type ProgramCode, versionIn } from './program-code.ts';
 
-/** @internal Release 0.8 reports only the versions. */
+/** @internal */
 export interface CodeClaim {
   readonly running: number | null;
   readonly latest: number;

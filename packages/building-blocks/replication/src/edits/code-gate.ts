@@ -202,7 +202,7 @@ export class CodeGate {
     const asks = Array.from(found, async ([peer, ref]) => {
       if (this.#equal.has(peer) && this.generation > 0) return;
       const reply = await this.#ask(ref, [peers.self, claim()]);
-      // A member that lacks this part answers with its status, and so does release 0.8 for any part.
+      // A member that lacks this part answers with its status.
       const hasNoCode = path.length > 0 && reply !== undefined;
       const report = isReport(reply) ? reply : hasNoCode ? NO_CODE : undefined;
       if (report === undefined || this.#isStopped) return;

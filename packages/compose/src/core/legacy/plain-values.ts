@@ -1,4 +1,4 @@
-/** Plain data, which is all that a table's calls of format 1, and the protocols of release 0.8, can carry. */
+/** Plain data, which is all that a table's calls of format 1 can carry. */
 import { clonePlain, preview, TroupeError } from '@troupe/protocol';
 import { plainCopy, plainSize } from '@troupe/state-machine';
 import { isPlainTree } from '@troupe/state-machine/internal';

@@ -15,7 +15,7 @@ export class EncodedValue {
   }
 }
 
-/** The form that a `KeyValueStore` of release 0.8 writes. Members return it as it is, so only such a store can read it. */
+/** The form that a `KeyValueStore` of release 0.8 wrote. Members return it as it is, so only such a store can read it. */
 export class EncodedValue1 {
   readonly bytes: Uint8Array;
 

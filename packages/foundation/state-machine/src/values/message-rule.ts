@@ -2,7 +2,7 @@
  * The message rule: a call and its result may hold whatever a message can, and values are compared with the codec's
  * equality. Release 0.8 turned both into trees of plain data.
  *
- * The log entry decides which rule applies, so that a replay and a member of release 0.8 get the same results. The rule
+ * The log entry decides which rule applies, so that a replay of that release's log gives the same results. The rule
  * holds for the duration of the call, and not in an argument, because a user's machine may stand between the member and
  * a key-value machine.
  */

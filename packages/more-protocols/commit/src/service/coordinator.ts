@@ -115,7 +115,7 @@ export class Coordinator<Payloads> extends CoordinatorClient<RaftStatus> {
     const limited = Math.min(TIMEOUT_MAX, Math.max(1, Math.ceil(given)));
     const { protocol, timeout } = runOptionsOf({ ...options, timeout: limited }, this.#defaults);
     const encode = (name: string, payload: unknown): Uint8Array =>
-      plainToBytes(storedCopy(this.#host, `The payload for '${name}'`, payload, PAYLOAD_BYTES_MAX));
+      plainToBytes(storedCopy(`The payload for '${name}'`, payload, PAYLOAD_BYTES_MAX));
     const parts = new Map(Object.entries(payloads).map(([name, payload]) => [name as NodeId, encode(name, payload)]));
     if (parts.size === 0) throw optionInvalid('the payloads of a transaction', 'at least one participant', payloads);
     const { group, listed, refs } = this.#roster;

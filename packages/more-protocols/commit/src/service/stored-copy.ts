@@ -1,7 +1,5 @@
 /** The form in which logs and groups keep the values and payloads of transactions. */
-import { clusterSupports } from '@troupe/actors/internal';
-import { asTree, toStored } from '@troupe/replication/internal';
-import type { ClientHost } from '@troupe/service-kit';
+import { toStored } from '@troupe/replication/internal';
 import { plainSize } from '@troupe/state-machine';
 import { commitError } from './errors.ts';
 
@@ -11,10 +9,10 @@ import { commitError } from './errors.ts';
  * @param what names the value at the start of an error message
  * @throws TROUPE_COMMIT_VALUE_INVALID
  */
-export function storedCopy(host: ClientHost, what: string, value: unknown, bytesMax: number): unknown {
+export function storedCopy(what: string, value: unknown, bytesMax: number): unknown {
   let copy: unknown;
   try {
-    copy = clusterSupports(host.owner, '0.9') ? toStored(value) : asTree(value, 'value');
+    copy = toStored(value);
   } catch (error) {
     throw commitError(
       'TROUPE_COMMIT_VALUE_INVALID',

@@ -2,14 +2,13 @@
 
 import { threshold } from '@troupe/protocol/internal';
 import { BlockWriter, PendingCall } from '@troupe/replication';
-import { type Admission, asTree, copyCall } from '@troupe/replication/internal';
+import { type Admission, copyCall } from '@troupe/replication/internal';
 import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { decoded, type Measured } from '@troupe/state-machine/internal';
 import type { PbftOutcome } from '../index.ts';
 import { Alarm } from './alarm.ts';
 import { CLIENT_ERRORS, serviceError } from './errors.ts';
-import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure, Rule } from './operations.ts';
-import type { Releases } from './parties/party-releases.ts';
+import { CALLS_PER_OPERATION_MAX, decodeResults, encodeOperation, Failure } from './operations.ts';
 import type { WriteGate } from './write-gate.ts';
 
 /** Further calls wait in the queue, where they form larger operations. */
@@ -25,8 +24,8 @@ export interface BatcherOptions {
   readonly gate?: WriteGate | undefined;
   /** Returns an error while the replicas do not admit this client. */
   readonly rejection?: (() => Error | undefined) | undefined;
-  /** Absent for Troupe's own queries, which every release answers alike. */
-  readonly releases?: Releases | undefined;
+  /** The `Rule` of the operations. */
+  readonly rule: number;
   /** Sends an operation. @returns a function that abandons it */
   send(operation: Uint8Array, done: (outcome: PbftOutcome) => void): () => void;
 }
@@ -150,27 +149,24 @@ export class Batcher {
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
-    const { gate, admission, releases } = this.options;
+    const { gate, admission } = this.options;
     const { resume } = this;
-    const areCurrent = releases === undefined ? false : releases.areCurrent();
-    if (areCurrent === undefined) return releases?.whenKnown?.(resume);
-    const rule = areCurrent ? Rule.Message : Rule.Tree;
     if (gate?.admits(queue, now, resume) === false) return this.dropSettled();
     const end = admission?.admitted(queue, resume) ?? queue.length;
     let taken = 0;
-    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end, rule);
+    while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end);
     if (taken > 0) this.queue = queue.slice(taken);
   }
 
   /** Sends one operation with the queued calls from `start` to `end`. @returns the position of the first call left */
-  private sendFrom(start: number, end: number, rule: number): number {
+  private sendFrom(start: number, end: number): number {
     const { blocks, queue } = this;
     const calls: PendingCall[] = [];
-    blocks.begin(rule, 0);
+    blocks.begin(this.options.rule, 0);
     let at = start;
     for (; at < end && calls.length < CALLS_PER_OPERATION_MAX; at++) {
       const call = queue[at] as PendingCall;
-      if (!call.isSettled && !this.pack(call, calls, rule)) break;
+      if (!call.isSettled && !this.pack(call, calls)) break;
       this.queuedBytes -= call.bytes;
     }
     if (calls.length === 0) return at;
@@ -182,11 +178,10 @@ export class Batcher {
   }
 
   /** Adds a call to the block, or fails it if no block can hold it. @returns false if it needs the next block */
-  private pack(call: PendingCall, calls: PendingCall[], rule: number): boolean {
-    const add = (number: number, { data }: PendingCall): boolean =>
-      this.blocks.add(number, rule === Rule.Message ? data : asTree(data, this.options.kind));
+  private pack(call: PendingCall, calls: PendingCall[]): boolean {
+    const { blocks } = this;
     try {
-      if (add(calls.length, call)) {
+      if (blocks.add(calls.length, call.data)) {
         call.beginAttempt();
         calls.push(call);
       } else if (calls.length > 0) return false;
@@ -194,8 +189,8 @@ export class Batcher {
     } catch (error) {
       call.fail(this.notStorable(error));
       // The encoder's state is unknown now, so the block is written again.
-      this.blocks.begin(rule, 0);
-      for (const [number, each] of calls.entries()) add(number, each);
+      blocks.begin(this.options.rule, 0);
+      for (const [number, each] of calls.entries()) blocks.add(number, each.data);
     }
     return true;
   }

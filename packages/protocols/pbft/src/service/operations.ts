@@ -12,7 +12,7 @@ const Encoding = { BinaryBlock: 1, TextBlock: 2, Numbers: 3, Plain: 4, Switch: 5
 
 /**
  * The first number in the header of an operation's block. Under the message rule, a result that is no plain tree is an
- * `EncodedValue`. Release 0.8 writes 0, and ignores the number.
+ * `EncodedValue`. The logs of release 0.8, and Troupe's own queries, have 0.
  */
 export const Rule = { Tree: 0, Message: 1 } as const;
 

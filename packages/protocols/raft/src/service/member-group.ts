@@ -1,5 +1,4 @@
 /** Implements the member changes that all services on Raft share, with joins and removals. */
-import { clusterSupports } from '@troupe/actors/internal';
 import { isTroupeError, type NodeId, nodeId } from '@troupe/protocol';
 import type { AddMemberOptions, Lifetime, MemberGroup, MemberRole, RequestOptions } from '@troupe/service-kit';
 import type { RecordKeeper } from '@troupe/service-kit/internal';
@@ -60,14 +59,9 @@ export class RaftMemberGroup implements MemberGroup {
     const id = nodeId(member);
     const { record } = this.#roster;
     const planned = await plannedRole(record, await this.#configuration(id, options), id);
-    if (planned === 'voter') return planned;
-    if (role !== undefined) {
-      await record.setRole(id, role);
-      return role;
-    }
-    if (clusterSupports(this.#lifetime.host.owner, '0.9')) return planned;
-    const message = `Cannot replace the ${planned} ${id} in '${this.name}': a process of the cluster runs Troupe 0.8, which would make it a voter. Upgrade every process to 0.9 first.`;
-    throw raftError('TROUPE_RAFT_INVALID_CHANGE', message, { node: id });
+    if (planned === 'voter' || role === undefined) return planned;
+    await record.setRole(id, role);
+    return role;
   }
 
   remove(member: string, options: RequestOptions, returns = false): Promise<boolean> {

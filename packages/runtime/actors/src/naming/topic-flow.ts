@@ -20,10 +20,9 @@ import { OUTSIDE_BYTES_MAX } from '../nodes/backlog.ts';
 import type { Channel } from '../nodes/control.ts';
 import { text } from '../nodes/control-check.ts';
 import type { MessageOf } from '../nodes/control-messages.ts';
-import { clusterSupports } from '../nodes/feature-level.ts';
 import { LaneBarriers } from '../nodes/lane-barriers.ts';
 import { NodeQuota } from '../nodes/node-quota.ts';
-import { ID_MAX, TIE } from '../nodes/wire.ts';
+import { TIE } from '../nodes/wire.ts';
 
 /** A confirmation is requested after this many bytes. */
 const BATCH_BYTES = 1 << 18;
@@ -221,7 +220,7 @@ export class TopicFlow implements KernelListener {
 
   private endBatch(node: number, peer: Peer): void {
     const { kernel } = this;
-    const { control, departures, nodes, timers } = kernel;
+    const { departures, timers } = kernel;
     const sent = { ...peer.sent };
     // The payloads may wait behind a message for a full mailbox.
     const bottleneck = (peer.lastBatch = new Bottleneck((probe) => {
@@ -232,13 +231,9 @@ export class TopicFlow implements KernelListener {
       if (sent.bytes > peer.read.bytes) peer.read = sent;
       bottleneck.clear();
     };
-    // Release 0.8 has no barriers between processes. Its payloads all take the reply lane, so any request follows them.
-    const confirm = (): Promise<unknown> =>
-      nodes.isRemote(node) && !clusterSupports(kernel, '0.9')
-        ? control.call(node, { op: 'describe-wait', id: ID_MAX })
-        : kernel.use(LaneBarriers).confirm(node);
+    const barriers = kernel.use(LaneBarriers);
     const request = (): void =>
-      void confirm().then(confirmed, (error) => {
+      void barriers.confirm(node).then(confirmed, (error) => {
         if (isTroupeError(error, 'TROUPE_NODE_BUSY')) timers.after(RETRY, request);
         else confirmed();
       });

@@ -48,7 +48,7 @@ export type SnapshotMessage =
       readonly order?: NodeOrder | undefined;
       /** Whether a recorded state has a `version`. */
       readonly hasVersions?: boolean;
-      /** Whether a recorded actor is suspended. Release 0.8 omits it. */
+      /** Whether a recorded actor is suspended. */
       readonly hasSuspended?: boolean;
       readonly prefixes?: IdentityPrefixes;
     }

@@ -19,7 +19,7 @@ export async function attachParty<Command, Query, Result, Answer>(
   return await attachService(owner, { ...name, variant }, async (lifetime) => {
     const party = new Party(name, options);
     const { group } = party.settings;
-    const releases = await party.connect(lifetime, 'client', CONNECT_TIMEOUT);
+    await party.connect(lifetime, 'client', CONNECT_TIMEOUT);
     const problems = party.problems.map(({ message }) => message);
     if (group.nodes.length - problems.length < group.quorum) {
       const message = `Cannot attach to '${name.group}': it needs ${group.quorum} replicas. ${problems.join(' ')}`;
@@ -31,7 +31,6 @@ export async function attachParty<Command, Query, Result, Answer>(
       replicas: party.endpoints(),
       events: await openEvents(lifetime),
       isDirect: true,
-      releases,
       rejection: () => party.rejection(),
     });
   });

@@ -63,7 +63,7 @@ export async function startParty<Command, Query, Result, Answer>(
       if (server?.listening) server.close();
     });
     const server = await reserving;
-    const releases = await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
+    await party.connect(lifetime, 'replica', CONNECT_TIMEOUT);
     await spawnProxies(lifetime, dialers);
     const plan: ReplicasPlan = {
       name,
@@ -94,7 +94,6 @@ export async function startParty<Command, Query, Result, Answer>(
       replicas: endpoints,
       events,
       isDirect: true,
-      releases,
     });
     monitorGroup(lifetime, handle, { isClustered: true, self, storage, record, group });
     await handle.groupVersions.start([self], true);

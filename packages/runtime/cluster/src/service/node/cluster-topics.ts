@@ -8,7 +8,7 @@
 
 import { FrameType, isCount, type Kernel } from '@troupe/actors';
 import { type Channel, Topics } from '@troupe/actors/host';
-import { clusterSupports, LaneBarriers, type RemoteTopics } from '@troupe/actors/internal';
+import { LaneBarriers, type RemoteTopics } from '@troupe/actors/internal';
 import type { FrameWriter } from '../wire/frames.ts';
 import { type Link, type LinkSetup, newWriter } from './link.ts';
 import { incarnationOf, type NodeTable } from './node-table.ts';
@@ -82,17 +82,12 @@ export class ClusterTopics implements RemoteTopics {
     if (this.owner.peers.size === 0 || !this.listed.has(topic)) return;
     const head = { type: FrameType.Control, kind: 0, target: 0, sender: 0, correlation: 0, timeLeft: 0 };
     this.writer ??= newWriter(this.setup, 'value', () => {});
-    this.writer.validate({
-      ...head,
-      payload: { op: 'cluster-publish', topic, payload, canPause: true },
-      extra: undefined,
-    });
+    this.writer.validate({ ...head, payload: { op: 'cluster-publish', topic, payload }, extra: undefined });
   }
 
-  /** Makes a link carry this node's payloads, if every process can receive them in that way. */
+  /** Makes a link carry this node's payloads. */
   beforeFirstMessage(link: Link): void {
     const { kernel } = this;
-    if (!clusterSupports(kernel, '0.9')) return;
     link.isDirect = true;
     if (!this.hasRelayed) return;
     const request = { op: 'cluster-relayed', to: link.id } as const;
