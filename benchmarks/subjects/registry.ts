@@ -3,7 +3,7 @@ import type { Subject } from './subject.ts';
 /** The module of each subject. A variant such as `troupe:async` is in the module of `troupe`, unless a later entry names it. */
 const MODULES: Readonly<Record<string, () => Promise<{ readonly subjects: readonly Subject[] }>>> = {
   troupe: () => import('./troupe.ts'),
-  'troupe:0.8.0': () => import('./troupe.release.ts'),
+  'troupe:0.9.0': () => import('./troupe.release.ts'),
   nact: () => import('./nact.ts'),
   comedy: () => import('./comedy.ts'),
   xstate: () => import('./xstate.ts'),

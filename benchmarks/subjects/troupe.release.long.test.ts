@@ -14,7 +14,7 @@ const versions = ['troupe', 'troupe/dht', '@troupe/actors', '@troupe/dht'].map(v
 console.log(JSON.stringify({ answer: await echo.ask.number(7), versions: [...new Set(versions)] }));
 `;
 
-const release = await loadSubject('troupe:0.8.0');
+const release = await loadSubject('troupe:0.9.0');
 
 test.skipIf(release.unavailable?.())(
   'the subject of a release loads it on every thread (needs the Git history)',
@@ -24,6 +24,6 @@ test.skipIf(release.unavailable?.())(
       input: PROGRAM,
       encoding: 'utf8',
     });
-    expect(JSON.parse(printed)).toEqual({ answer: 7, versions: ['0.8.0'] });
+    expect(JSON.parse(printed)).toEqual({ answer: 7, versions: ['0.9.0'] });
   },
 );

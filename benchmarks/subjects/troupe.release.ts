@@ -16,8 +16,8 @@ import { savina } from './troupe.savina.ts';
 import { tasks } from './troupe.tasks.ts';
 import { threads } from './troupe.threads.ts';
 
-const VERSION = '0.8.0';
-const COMMIT = 'c74be584';
+const VERSION = '0.9.0';
+const COMMIT = '7b86b4ae';
 /** Inside this workspace, so that the release finds its third-party dependencies. */
 const ROOT = join(import.meta.dirname, '../../dist/releases', COMMIT);
 

@@ -16,11 +16,7 @@ const pathsOf = (pattern: string, exclude: string[] = []): string[] =>
   release === undefined ? [] : globSync(pattern, { cwd: release.path, exclude }).sort();
 
 /** The upgrade steps that the manual and the examples need, as a file, a text in it, and its replacement. */
-const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [
-  ['docs/guides/web.md', '  headers: () =>', "  user: 'ann',\n  headers: () =>"],
-  ['examples/chat/check.ts', '    timeout: 120_000,', '    user: null,\n    timeout: 120_000,'],
-  ['examples/conversation/check.ts', '    timeout: 120_000,', '    user: null,\n    timeout: 120_000,'],
-];
+const UPGRADE_STEPS: readonly (readonly [path: string, before: string, after: string])[] = [];
 
 /** Reads a file of the release, and takes its upgrade steps. */
 function read(path: string) {

@@ -5,20 +5,18 @@ import { freePorts } from '@troupe/nats/testing';
 import { createRoster, generateKeys, type PbftStatus } from 'troupe/pbft';
 import { expect, it, onTestFailed, vi } from 'vitest';
 import { testDirectory } from '../directories.ts';
-import { checkOut, hasCommit } from './fixtures/releases.ts';
+import { checkOut, hasCommit, PREVIOUS_RELEASE } from './fixtures/releases.ts';
 import { ROOT } from './fixtures/troupe.ts';
 
-/** The last release that sent values as trees. */
-const RELEASE = 'c74be584';
 const names = ['a', 'b', 'c', 'd'];
 const WAIT = { timeout: 120_000, interval: 500 };
 const LARGE = { rows: Array.from({ length: 30 }, (_, id) => ({ id })) };
 
-it.skipIf(!hasCommit(RELEASE))(
-  'pbft: parties keep equal checkpoints beside release 0.8, and take every value after its upgrade (needs Git)',
+it.skipIf(!hasCommit(PREVIOUS_RELEASE))(
+  'pbft: parties take every value and keep equal checkpoints beside the previous release (needs Git)',
   { tags: 'full', timeout: 600_000 },
   async () => {
-    using release = checkOut(RELEASE, 'packages', 'package.json');
+    using release = checkOut(PREVIOUS_RELEASE, 'packages', 'package.json');
     using children = new DisposableStack();
     const keys = generateKeys({ nodes: names });
     const ports = await freePorts(2 * names.length);
@@ -52,30 +50,13 @@ it.skipIf(!hasCommit(RELEASE))(
           expect(statuses[0]?.stableCheckpoint).toBeGreaterThan(0);
         }
       }, WAIT);
-    const upgrade = async (name: string): Promise<void> => {
-      await call(name, ['stop']);
-      running.get(name)?.kill('SIGKILL');
-      await start(name, ROOT);
-    };
 
     // With two parties on each release, no quorum forms unless both releases agree.
     await Promise.all(names.map((name) => start(name, 'ab'.includes(name) ? ROOT : release.path)));
     for (const name of ['a', 'd'])
-      for (const path of ['store', 'echo']) {
-        expect(await call(name, [path, LARGE])).toEqual(LARGE);
-        expect([...((await call(name, [path, Buffer.of(1)])) as Uint8Array)]).toEqual([1]);
-        expect(await call(name, [path, new Date(1)])).toBe('TROUPE_PBFT_NOT_PLAIN_DATA');
-      }
-    await expectEqualCheckpoints();
-
-    await upgrade('c');
-    expect(await call('a', ['echo', new Date(1)])).toBe('TROUPE_PBFT_NOT_PLAIN_DATA');
-    await upgrade('d');
-    await vi.waitFor(async () => expect(await call('a', ['echo', new Date(1)])).toEqual(new Date(1)), WAIT);
-    await vi.waitFor(async () => expect(await call('a', ['store', new Date(1)])).toEqual(new Date(1)), WAIT);
-    for (const path of ['store', 'echo'])
-      for (const value of [LARGE, Buffer.of(1), [new Date(2)]])
-        expect(await call('a', [path, value])).toStrictEqual(value);
+      for (const path of ['store', 'echo'])
+        for (const value of [LARGE, Buffer.of(1), [new Date(2)]])
+          expect(await call(name, [path, value])).toStrictEqual(value);
     await expectEqualCheckpoints();
   },
 );

@@ -5,16 +5,17 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { startPostgres } from '../../entity/postgres.fixture.ts';
 import { quietSystem } from '../fixtures/services.ts';
-import { ALL_STORES } from '../fixtures/stores/catalogue.ts';
 import { mode } from '../fixtures/stores/definitions.ts';
 import { type Interrupted, MARKERS } from '../fixtures/stores/markers.ts';
 import type { Store } from '../fixtures/stores/stores.ts';
 import { dumpPostgres } from './postgres-dump.ts';
 
 const [name = '', directory = '', form] = process.argv.slice(2);
+// Some definitions read this while they load.
+mode.isRecording = true;
+const { ALL_STORES } = await import('../fixtures/stores/catalogue.ts');
 const store = ALL_STORES[name] as Store;
 const system = await quietSystem();
-mode.isRecording = true;
 
 async function write(storage: object) {
   const handle = await store.start(system, storage as never);
