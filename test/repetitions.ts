@@ -19,3 +19,11 @@ export function sweep<T>(points: readonly T[]): readonly T[] {
 export function extremes<T>(values: readonly T[]): readonly T[] {
   return IS_FULL ? values : values.filter((_, index) => index === 0 || index === values.length - 1);
 }
+
+/** Returns all values, or only those that `isKept` selects in `npm test`. */
+export function subset<T>(
+  values: readonly T[],
+  isKept: (value: T, index: number, all: readonly T[]) => boolean,
+): readonly T[] {
+  return IS_FULL ? values : values.filter(isKept);
+}

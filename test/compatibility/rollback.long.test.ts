@@ -13,7 +13,7 @@ const onAllEngines = (value: unknown) => Array(3).fill(value);
 
 it.skipIf(!hasCommit(RELEASE))(
   'raft, paxos, pbft: release 0.8 rejects a store once it has commands of a later release (needs Git)',
-  { timeout: 300_000 },
+  { tags: 'full', timeout: 300_000 },
   async () => {
     using release = checkOut(RELEASE, 'packages', 'package.json');
     const directory = testDirectory();
