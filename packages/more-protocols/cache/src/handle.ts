@@ -37,7 +37,8 @@ const REQUEST_ID_LENGTH_MAX = 256;
 const NO_OPTIONS: EntryOptions = {};
 
 /**
- * Reads and writes a cache. Every read returns a new copy of the value. Methods reject with the error codes of the DHT,
+ * Reads and writes a cache. The calls for one key take effect in their order. Every read returns a new copy of the value.
+ * Methods reject with the error codes of the DHT,
  * such as TROUPE_DHT_TOO_LARGE, TROUPE_DHT_UNAVAILABLE and TROUPE_DHT_NOT_RUNNING.
  */
 export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, CacheStats | Error>> {
@@ -164,17 +165,11 @@ export class CacheHandle<V = unknown> extends ServiceHandle<ReadonlyMap<string, 
       pattern: typeof pattern === 'string' ? pattern : new RegExp(pattern),
     } as const;
     return await this.#calls.limited('cache.invalidateAll', options, async (call) => {
-      let total = 0;
-      const scan = async (_: unknown, partition: number): Promise<void> => {
-        for (let isComplete = false; !isComplete;) {
-          const removed = await router.send(partition, command, call);
-          total += removed.count;
-          isComplete = removed.isComplete;
-        }
-      };
+      near?.clear();
+      const scan = (_: unknown, partition: number) => router.send(partition, command, call);
       try {
-        await Promise.all(Array.from({ length: PARTITIONS }, scan));
-        return total;
+        const removed = await Promise.all(Array.from({ length: PARTITIONS }, scan));
+        return removed.reduce((total, { count }) => total + count, 0);
       } catch (error) {
         call.settle();
         if (isTroupeError(error)) error.kind = call.kindFor(error.kind);

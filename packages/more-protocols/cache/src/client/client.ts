@@ -126,6 +126,8 @@ export class CacheClient {
     if (near === undefined) return this.send(command, call);
     // The members must know about recent reads before they evict.
     this.reportNearHits();
+    // Later reads miss, and so queue behind this command.
+    near.invalidate(command.key);
     // The member's invalidation may arrive after the caller's next read.
     return this.send(command, call).finally(() => near.invalidate(command.key));
   }

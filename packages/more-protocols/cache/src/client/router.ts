@@ -30,6 +30,8 @@ interface Queued {
   readonly call: Call;
   readonly resolve: (result: never) => void;
   readonly reject: (error: unknown) => void;
+  /** The keys that the earlier steps of an invalidation have removed. */
+  readonly removed?: number;
 }
 
 /** The commands for one partition. */
@@ -207,10 +209,13 @@ export class Router {
     if (pipeline.batch !== undefined) pipeline.batch.entries.forEach(spend);
     else {
       const entries: Queued[] = [];
+      const queries: string[] = [];
       let taken = 0;
-      while (taken < pipeline.queue.length && budget.length > 0 && budget.bytes > 0) {
-        const entry = pipeline.queue[taken++] as Queued;
+      for (; taken < pipeline.queue.length && budget.length > 0 && budget.bytes > 0; taken++) {
+        const entry = pipeline.queue[taken] as Queued;
         if (entry.call.isSettled) continue;
+        if (needsNextBatch(entry.command, entries, queries)) break;
+        if (!isWrite(entry.command)) queries.push(entry.command.key);
         if (isWrite(entry.command)) entry.call.beginAttempt();
         spend(entry);
         entries.push(entry);
@@ -250,7 +255,9 @@ export class Router {
       if (typeof answer !== 'object' || answer === null) entry.resolve(answer as never);
       else if (answer.kind === 'postponed') postponed.push(entry);
       else if (answer.kind === 'failed') entry.reject(errorOf(answer));
-      else entry.resolve(answer as never);
+      else if (answer.kind !== 'removed') entry.resolve(answer as never);
+      else if (answer.isComplete) entry.resolve({ ...answer, count: answer.count + (entry.removed ?? 0) } as never);
+      else postponed.push({ ...entry, removed: answer.count + (entry.removed ?? 0) });
     }
     if (postponed.length > 0) pipeline.queue = [...postponed, ...pipeline.queue];
     pipeline.batch = undefined;
@@ -286,6 +293,17 @@ export class Router {
     this.#abandonBatch(pipeline);
     for (const { reject } of pipeline.queue.splice(0)) reject(dhtError('TROUPE_DHT_UNAVAILABLE', message));
   }
+}
+
+/**
+ * An invalidation may need further steps, which later commands must not overtake. A batch that is repeated runs its
+ * queries again, and they must not see a later write.
+ *
+ * @param queries the keys that the batch reads
+ */
+function needsNextBatch(command: Command, batch: readonly Queued[], queries: readonly string[]): boolean {
+  if (batch.at(-1)?.command.kind === 'invalidate') return true;
+  return queries.length > 0 && isWrite(command) && (command.kind === 'invalidate' || queries.includes(command.key));
 }
 
 const originOf = (view: View | undefined, { partition }: Pipeline): string =>

@@ -87,6 +87,7 @@ export const DhtControl: RaftDefinition<ControlCommand, ControlQuery, ControlRes
     raft: { quiesceTicks: ticks(1_000) },
   }),
   dropsIdleSession: true,
+  hasUnorderedReads: true,
   managesMembers: true,
 };
 

@@ -7,6 +7,8 @@ import { isTroupeError, type NodeId } from '@troupe/protocol';
 import { attach } from '@troupe/raft/service';
 import { type Cancel, type ClientHost, type ClientOwner, cachedClient, clientHost } from '@troupe/service-kit';
 import { hadNoEffect } from '@troupe/service-kit/internal';
+import type { ControlResult } from '../core/control/control-machine.ts';
+import { checkOperation } from '../core/data/operations.ts';
 import { activeIds } from '../core/ring/ring.ts';
 import { DhtClient, errorOf, type Failure, type Operation, type Result } from '../index.ts';
 import {
@@ -21,7 +23,8 @@ import {
 } from './actors.ts';
 import { BatchSender } from './batch-sender.ts';
 import { CrdtWriters } from './crdt-writers.ts';
-import { handleClosed, notRunning } from './errors.ts';
+import { dhtError, handleClosed, notRunning } from './errors.ts';
+import { KeyOrder, type Request } from './key-order.ts';
 import { MemberRefs } from './member-refs.ts';
 import { SharedReads } from './shared-reads/shared-reads.ts';
 
@@ -65,6 +68,7 @@ export class DhtConnection {
   readonly client: DhtClient;
   readonly members: MemberRefs;
   readonly sender: BatchSender;
+  readonly order: KeyOrder;
   /** Identifies this session in updates of strong keys. */
   readonly writer: string;
   /** Identifies this session in updates of other keys. */
@@ -73,8 +77,6 @@ export class DhtConnection {
   readonly #serial: number;
   readonly #askOptions: { readonly timeout: number };
   readonly #cleanups = new Set<() => void>();
-  /** For each key, the end of the last read-modify-write operation. */
-  readonly #updates = new Map<string, Promise<unknown>>();
   readonly #drained = Promise.withResolvers<void>();
   readonly #isClosed = (): boolean => this.#closed;
   #raft: Promise<ControlHandle> | undefined;
@@ -110,6 +112,11 @@ export class DhtConnection {
       },
       { preferred, partitionStrategy, waitTicks: waitTimeout },
     );
+    this.order = new KeyOrder({
+      client: this.client,
+      timeout: partitionStrategy === 'wait' ? waitTimeout : timeout,
+      now: () => host.now(),
+    });
     this.#sharedReads = new SharedReads(this);
     void this.#drained.promise.then(() => members.close());
     this.onClose(forget);
@@ -124,27 +131,49 @@ export class DhtConnection {
     if (this.#closed) throw this.host.isEnded ? handleClosed(this.store) : notRunning(this.store);
   }
 
-  /** Runs one operation. @throws (rejects) the operation's failure; TROUPE_DHT_NOT_RUNNING */
-  run(operation: Operation, isAbandoned: () => boolean = this.#isClosed): Promise<Success> {
+  /** Runs one operation, after this session's earlier ones on its key. @throws (rejects) as `runNow` does */
+  run(operation: Operation, isAbandoned: () => boolean = this.#isClosed, call?: Request['call']): Promise<Success> {
+    const { kind, key, level } = operation;
+    if (typeof key !== 'string' || (kind === 'get' && level === 'weak')) return this.runNow(operation, isAbandoned);
     return new Promise((resolve, reject) => {
-      this.mustBeOpen();
-      this.#inFlight++;
-      const done = (result: Result): void => {
-        if (result.kind !== 'failed') resolve(result);
-        else reject(errorOf(result));
-        if (--this.#inFlight === 0 && this.#closed) this.#drained.resolve();
-      };
+      const done = this.#begin(resolve, reject);
+      if (kind === 'get' && this.order.isReadable(key) && this.#sharedReads.serve(operation, done)) return;
+      const request: Request = { operation, done, isAbandoned, call };
+      if (this.order.trySend(request)) return;
+      const problem = checkOperation(this.client.ring.layout, operation);
+      if (problem === undefined) this.order.wait(request);
+      else done(problem);
+    });
+  }
+
+  /** Runs one operation without waiting for others. @throws (rejects) the operation's failure; TROUPE_DHT_NOT_RUNNING */
+  runNow(operation: Operation, isAbandoned: () => boolean): Promise<Success> {
+    return new Promise((resolve, reject) => {
+      const done = this.#begin(resolve, reject);
       if (!this.#sharedReads.serve(operation, done)) this.client.submit(operation, done, isAbandoned);
     });
   }
 
-  /** Runs `work` after this session's earlier updates of the key, so that each update sees the previous one. */
-  inOrder<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const result = this.#updates.get(key)?.then(work) ?? work();
-    const forget = (): void => void (this.#updates.get(key) === settled && this.#updates.delete(key));
-    const settled = result.then(forget, forget);
-    this.#updates.set(key, settled);
-    return result;
+  /** Returns the first strong keys under a prefix that follow `after`, sorted. @throws (rejects) TROUPE_DHT_UNAVAILABLE */
+  async strongKeys(prefix: string, after: string | null, limit: number): Promise<readonly string[]> {
+    this.mustBeOpen();
+    const read = async (): Promise<ControlResult> =>
+      await (await (this.#raft ??= this.#attach())).read({ kind: 'keys', prefix, after, limit }, this.#askOptions);
+    const result = await this.host.detached(read).catch((error) => Promise.reject(errorOf(raftFailure(error, false))));
+    if (result.kind === 'keys') return result.keys;
+    const message = `Cannot list the strong keys of '${this.store}': the leader of its Raft group runs an earlier release. Retry when every process is upgraded.`;
+    throw dhtError('TROUPE_DHT_UNAVAILABLE', message);
+  }
+
+  /** Counts an operation as in flight until the returned function is called. @throws TROUPE_DHT_NOT_RUNNING */
+  #begin(resolve: (result: Success) => void, reject: (error: Error) => void): (result: Result) => void {
+    this.mustBeOpen();
+    this.#inFlight++;
+    return (result) => {
+      if (result.kind !== 'failed') resolve(result);
+      else reject(errorOf(result));
+      if (--this.#inFlight === 0 && this.#closed) this.#drained.resolve();
+    };
   }
 
   onClose(cleanup: () => void): Cancel {

@@ -1,4 +1,4 @@
-/** Lists the keys of a store, page by page, by merging the versions that its members hold. */
+/** Lists the keys of a store, page by page, by merging the versions that its members hold, and adds the strong keys. */
 import { optionInvalid } from '@troupe/actors';
 import type { NodeId } from '@troupe/protocol';
 import { threshold } from '@troupe/protocol/internal';
@@ -18,6 +18,17 @@ export interface KeyPage {
   readonly cursor: string | undefined;
 }
 
+/** The members' keys come first, and then the strong keys, in sorted order. */
+type Position = Cursor | readonly [typeof STRONG, after: string | null];
+
+interface Page {
+  readonly keys: readonly string[];
+  readonly next: Position | null;
+}
+
+const STRONG = 'strong';
+/** The leader visits all strong keys for each page, so these pages are large. */
+const STRONG_PAGE_KEYS = threshold('dht.scan.strongPageKeys', 8_192, [1, 2, 5]);
 const START: Cursor = [0, null];
 const PAGE_KEYS = threshold('dht.scan.pageKeys', 2_000, [1, 2, 5]);
 /** A page is requested again if the ring changed or a purge ran while the members answered. */
@@ -29,13 +40,13 @@ export async function listKeys(
   prefix: string,
   isAbandoned?: () => boolean,
 ): Promise<string[]> {
-  const pages: string[][] = [];
+  const pages: (readonly string[])[] = [];
   const failed = new Set<NodeId>();
-  for (let cursor: Cursor | null = START; cursor !== null;) {
-    const page: MergedPage = await readPage(connection, { prefix, cursor, limit: PAGE_KEYS.value }, Infinity, failed);
+  for (let from: Position | null = START; from !== null;) {
+    const page: Page = await pageAt(connection, prefix, from, PAGE_KEYS.value, Infinity, failed);
     pages.push(page.keys);
-    cursor = page.cursor;
-    if (cursor !== null && isAbandoned?.()) throw unavailable('the call was abandoned');
+    from = page.next;
+    if (from !== null && isAbandoned?.()) throw unavailable('the call was abandoned');
   }
   return pages.flat().sort();
 }
@@ -58,9 +69,39 @@ export async function scanKeys(
   from: unknown,
   limit: number,
 ): Promise<KeyPage> {
-  const { keys, cursor } = await readPage(connection, { prefix, cursor: parseCursor(from), limit }, limit, new Set());
+  const { keys, next } = await pageAt(connection, prefix, parseCursor(from), limit, limit, new Set());
   // JSON escapes lone surrogates, so the cursor survives any text encoding.
-  return { keys, cursor: cursor === null ? undefined : `1:${cursor[0]}:${JSON.stringify(cursor[1])}` };
+  return { keys, cursor: next === null ? undefined : `1:${next[0]}:${JSON.stringify(next[1])}` };
+}
+
+/** The first page has the position of the call among the session's writes. Writes continue during the others. */
+function pageAt(
+  connection: DhtConnection,
+  prefix: string,
+  from: Position,
+  limit: number,
+  keysMax: number,
+  failed: Set<NodeId>,
+): Promise<Page> {
+  const { strongPrefixes } = connection.client.ring.layout;
+  const isAllStrong = strongPrefixes.some((strong) => prefix.startsWith(strong));
+  const hasStrong = isAllStrong || strongPrefixes.some((strong) => strong.startsWith(prefix));
+  async function read(): Promise<Page> {
+    const [leaf, after] = from;
+    let keys: readonly string[] = [];
+    if (leaf !== STRONG && !isAllStrong) {
+      const page = await readPage(connection, { prefix, cursor: [leaf, after], limit }, keysMax, failed);
+      if (page.cursor !== null || !hasStrong) return { keys: page.keys, next: page.cursor };
+      ({ keys } = page);
+    }
+    const count = Math.min(keysMax - keys.length, STRONG_PAGE_KEYS.value);
+    const start = leaf === STRONG ? after : null;
+    // One more key shows whether another page follows.
+    const found = await connection.strongKeys(prefix, start, count + 1);
+    const strong = found.slice(0, count);
+    return { keys: [...keys, ...strong], next: found.length > count ? [STRONG, strong.at(-1) ?? start] : null };
+  }
+  return from === START ? connection.order.listing(prefix, read) : read();
 }
 
 /** @param failed the members that are not asked again, because they failed to answer for an earlier page */
@@ -99,11 +140,11 @@ function mustCoverWrites({ description }: DhtConnection, replies: ReadonlyMap<No
     throw unavailable(`members ${failed.join(', ')} did not answer`);
 }
 
-function parseCursor(text: unknown): Cursor {
+function parseCursor(text: unknown): Position {
   if (text === undefined) return START;
-  const [, leaf, key] = (typeof text === 'string' && /^1:(\d{1,7}):(".*")$/s.exec(text)) || [];
+  const [, leaf, key] = (typeof text === 'string' && /^1:(\d{1,7}|strong):(".*"|null)$/s.exec(text)) || [];
   try {
-    return [Number(leaf), JSON.parse(key ?? '')];
+    return [leaf === STRONG ? STRONG : Number(leaf), JSON.parse(key ?? '')];
   } catch {
     throw optionInvalid('cursor', 'the cursor of an earlier page', text);
   }

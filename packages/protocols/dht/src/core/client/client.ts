@@ -59,7 +59,8 @@ const MEMORY_FULL = 'TROUPE_SERVICE_MEMORY_FULL';
 const NONE: readonly NodeId[] = [];
 
 /**
- * One session with a store. Operations submitted in the same turn travel in one batch.
+ * One session with a store. Operations submitted in the same turn travel in one batch. Concurrent operations can take
+ * effect in any order.
  *
  * @example
  * const client = new DhtClient(ring, host);
@@ -131,8 +132,9 @@ export class DhtClient {
    * Runs an operation and calls `done` exactly once. An invalid operation fails synchronously.
    *
    * @param isAbandoned Once it returns `true`, an attempt that fails at a coordinator is not repeated.
+   * @returns the call, if `replace` can change it
    */
-  submit(operation: Operation, done: (result: Result) => void, isAbandoned?: () => boolean): void {
+  submit(operation: Operation, done: (result: Result) => void, isAbandoned?: () => boolean): Call | undefined {
     const { layout } = this.#ring;
     const problem = checkOperation(layout, operation);
     if (problem !== undefined) done(problem);
@@ -148,17 +150,29 @@ export class DhtClient {
     } else {
       this.#scheduleFlush();
       const startedAt = this.#queuedAt;
-      this.#queue.push({
+      const call: Call = {
         operation,
         done,
         isAbandoned,
         startedAt,
+        isUnsent: true,
         isNew: true,
         isRetry: false,
         tried: NONE,
         rejection: undefined,
-      });
+      };
+      this.#queue.push(call);
+      return call;
     }
+    return undefined;
+  }
+
+  /** Gives a call another valid operation on its key. Returns false if it is too late for that. */
+  replace(call: Call | undefined, operation: Operation, isAbandoned: () => boolean): boolean {
+    if (call?.isUnsent !== true) return false;
+    call.operation = operation;
+    call.isAbandoned = isAbandoned;
+    return true;
   }
 
   get #replicas(): readonly Replicas[] {
@@ -193,6 +207,7 @@ export class DhtClient {
   #flush(): void {
     const queued = this.#queue;
     this.#queue = [];
+    for (const call of queued) call.isUnsent = false;
     for (const [member, until] of this.#avoidedUntil) if (until <= this.#queuedAt) this.#avoidedUntil.delete(member);
     const calls = this.#direct?.take(queued) ?? queued;
     if (calls.length === 0) return;

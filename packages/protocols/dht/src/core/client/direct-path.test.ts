@@ -55,19 +55,6 @@ it('uses no coordinator in a healthy store, and keeps the order of the writes of
   expect(sent).toEqual(['fetch', 'fetch']);
 });
 
-it.each([
-  ['many', 255, ''],
-  ['large', 1, 'x'.repeat(2 ** 18)],
-])('keeps the order of the writes of one turn that are too %s for one batch', (_, count, value) => {
-  const cluster = new Cluster();
-  const { client, run } = clientOf(cluster);
-  // With a clock that is ahead, time does not order the stamps of the two batches.
-  client.resume(FUTURE);
-  const others = Array.from({ length: count }, (_, i) => put(value, { key: `other-${i}` }));
-  run(put('first'), put('second'), ...others, put('last'));
-  expect(run({ ...GET, r: 3 })).toMatchObject([{ values: ['last'] }]);
-});
-
 it('does not count a member that has stored only other keys of the round', () => {
   const cluster = new Cluster();
   const { owners } = cluster.replicasOf('a');

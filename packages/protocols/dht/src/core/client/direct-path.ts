@@ -108,18 +108,10 @@ export class DirectPath {
   take(calls: readonly Call[]): Call[] {
     const hasSiblings = this.#session.view().ring.layout.conflicts === 'siblings';
     const others: Call[] = [];
-    const writes: Call[] = [];
     for (const call of calls) {
       const isRead = call.operation.kind === 'get';
       if (!call.isNew || (!isRead && hasSiblings)) others.push(call);
-      else if (isRead) enqueue(this.#reads, call);
-      else writes.push(call);
-    }
-    // Rounds are stamped independently. Only a coordinator keeps the order of a key's writes across several batches.
-    const repeated = fitInOneBatch(this.#writes, writes) ? undefined : repeatedKeys(writes);
-    for (const call of writes) {
-      if (repeated?.has(call.operation.key)) others.push(call);
-      else enqueue(this.#writes, call);
+      else enqueue(isRead ? this.#reads : this.#writes, call);
     }
     this.#advance();
     return others;
@@ -187,17 +179,4 @@ function enqueue({ waiting }: Pipeline, call: Call): void {
   }
   batch.calls.push(call);
   batch.bytes += bytesOf(call);
-}
-
-function fitInOneBatch({ waiting }: Pipeline, calls: readonly Call[]): boolean {
-  if (calls.length <= 1) return true;
-  const batch = waiting.at(-1);
-  if ((batch?.calls.length ?? 0) + calls.length > BATCH_LENGTH_MAX.value) return false;
-  return calls.reduce((bytes, call) => bytes + bytesOf(call), batch?.bytes ?? 0) < BATCH_BYTES_MAX.value;
-}
-
-function repeatedKeys(calls: readonly Call[]): Set<string> {
-  const [seen, repeated] = [new Set<string>(), new Set<string>()];
-  for (const { operation } of calls) (seen.has(operation.key) ? repeated : seen).add(operation.key);
-  return repeated;
 }

@@ -55,10 +55,16 @@ export type ControlCommand =
   | { readonly kind: 'recover'; readonly ring: Ring }
   | RingCommand
   | Operation;
-/** A request for the ring, or a `get` of a strong key. Only a linearizable read keeps the `strong` promise. */
-export type ControlQuery = { readonly kind: 'ring' } | Extract<Operation, { kind: 'get' }>;
+/** A request for the ring, for a page of strong keys, or a `get` of one. Only a linearizable read keeps the `strong` promise. */
+export type ControlQuery =
+  | { readonly kind: 'ring' }
+  | { readonly kind: 'keys'; readonly prefix: string; readonly after: string | null; readonly limit: number }
+  | Extract<Operation, { kind: 'get' }>;
 /** The ring after a ring command or query, or the result of an operation. */
-export type ControlResult = { readonly kind: 'ring'; readonly ring: Ring; readonly isFirstStart?: true } | Result;
+export type ControlResult =
+  | { readonly kind: 'ring'; readonly ring: Ring; readonly isFirstStart?: true }
+  | { readonly kind: 'keys'; readonly keys: readonly string[] }
+  | Result;
 
 /** A recovery skips the epochs and versions that the lost majority may have issued. */
 const SKIPPED = { epochs: 1_000, revisions: 1e12 } as const;
@@ -86,7 +92,8 @@ export function controlMachine(
       const { ring } = state;
       if (ring === null) return notCreated();
       if (query?.kind === 'ring') return { kind: 'ring', ring };
-      return query?.kind === 'get' ? operate(state, ring, query) : invalid('a ring or get query', query);
+      if (query?.kind === 'keys') return { kind: 'keys', keys: firstKeys(state, query) };
+      return query?.kind === 'get' ? operate(state, ring, query) : invalid('a ring, keys or get query', query);
     },
     ...snapshotsBy(writeSnapshot, function* (data) {
       const state = yield* readSnapshot(data);
@@ -182,6 +189,22 @@ function operate(state: ControlState, { layout }: Ring, operation: Operation): R
   }
   state.keys.set(key, [written, ++state.revision]);
   return { kind: 'written', version: state.revision };
+}
+
+/** Selects a page in one pass, without sorting all keys. */
+function firstKeys(
+  { keys }: ControlState,
+  { prefix, after, limit }: Extract<ControlQuery, { kind: 'keys' }>,
+): string[] {
+  let page: string[] = [];
+  let cutoff: string | undefined;
+  for (const key of keys.keys()) {
+    if ((after !== null && key <= after) || (cutoff !== undefined && key > cutoff) || !key.startsWith(prefix)) continue;
+    if (page.push(key) < 2 * limit) continue;
+    page = page.sort().slice(0, limit);
+    cutoff = page.at(-1);
+  }
+  return page.sort().slice(0, limit);
 }
 
 function notCreated(): Failure {

@@ -5,9 +5,11 @@ import type { Operation, Result } from '../data/operations.ts';
 import type { Failure } from '../errors.ts';
 
 export interface Call {
-  readonly operation: Operation;
+  operation: Operation;
   readonly done: (result: Result) => void;
-  readonly isAbandoned: (() => boolean) | undefined;
+  isAbandoned: (() => boolean) | undefined;
+  /** Whether the turn in which it was submitted has yet to end. */
+  isUnsent: boolean;
   readonly startedAt: number;
   /** Whether the call has not been passed to a coordinator yet. */
   isNew: boolean;
