@@ -3,7 +3,7 @@
  * A member in memory is adopted with its data. Every other actor is replaced, and a member on disk loads its store.
  */
 import { type AnyDefinition, type CoreStart, type GroupShape, type Ref, System } from '@troupe/actors';
-import { type RestoredActor, RestoredActors } from '@troupe/actors/internal';
+import { type RestoredActor, RestoredActors, SUPPLY_KEYS } from '@troupe/actors/internal';
 import { fingerprint, TroupeError } from '@troupe/protocol';
 import type { ClientOwner } from './client-host.ts';
 
@@ -54,11 +54,18 @@ export async function takeOver(
     restored.delete(name);
     return void (await ref[Symbol.asyncDispose]());
   }
-  const { options, subscriber } = argument as CoreStart<GroupShape>;
-  if (fingerprint(options) !== fingerprint(member.options)) throw otherOptions(name, member, options);
+  const { options, publicOptions, subscriber } = argument as CoreStart<GroupShape>;
+  const comparable = member.lacksPrivateKeys ? (publicOptions ?? options) : options;
+  if (fingerprint(comparable) !== fingerprint(member.options)) throw otherOptions(name, member, comparable);
   if (!restored.delete(name)) return undefined;
+  if (member.lacksPrivateKeys) supplyKeys(ref, options);
   if (subscriber !== undefined) (ref as unknown as Ref<{ subscribe(to: unknown): void }>).tell.subscribe(subscriber);
   return ref;
+}
+
+/** Gives a restored member in memory its options with the private keys. A member that has them ignores that. */
+export function supplyKeys(member: object, options: unknown): void {
+  (member as Ref<{ request(request: object): void }>).tell.request({ kind: SUPPLY_KEYS, options });
 }
 
 function otherOptions(name: string, { group, options: saved }: NonNullable<RestoredMember>, options: unknown): Error {

@@ -112,9 +112,12 @@ export class MemberLauncher<S extends GroupShape> implements AsyncDisposable {
       !(await host.disk.volumesIn(dirname(location.path))).includes(self)
     )
       await plan.volumes.on(host.disk).use(location, undefined, () => {});
+    const options = await plan.optionsOf(self, location);
+    const publicOptions = plan.publicOptionsOf?.(options);
     const start = {
       group,
-      options: await plan.optionsOf(self, location),
+      options,
+      ...(publicOptions && { publicOptions }),
       ...(subscriber && { subscriber }),
       ...(plan.holdsPrivateKeys && host.process !== undefined && { holdsPrivateKeys: true as const }),
       ...(await record.holdPeers(self)),

@@ -15,6 +15,8 @@ export interface MembersPlan<S extends GroupShape> extends GroupPlan {
   readonly subscriber?: CoreStart<S>['subscriber'];
   /** @internal Whether the members' options must not reach the other processes of a cluster. */
   readonly holdsPrivateKeys?: boolean;
+  /** @internal Returns the options for a system snapshot, if it must not have all of them. */
+  publicOptionsOf?(options: CoreStart<S>['options']): object | undefined;
   /**
    * Whether a group on threads may start with only these members, because the stores of the others are missing,
    * damaged or outdated. By default every member must start.

@@ -14,8 +14,9 @@ import { CoreMember, type Surviving } from './core-member.ts';
 import { isRevived } from './core-process.ts';
 import type { IncarnationStep } from './core-step.ts';
 import { type MemoryStorage, memoryStorage } from './core-storage.ts';
-import type { CoreActorState, CoreSettings, GroupShape } from './define-core.ts';
+import type { CoreActorState, CoreSettings, CoreStart, GroupShape } from './define-core.ts';
 import type { PeerLinks } from './peer-links.ts';
+import { keysMissing, SUPPLY_KEYS } from './supplied-keys.ts';
 
 /** Returns the links of a group member, if it is running its core. */
 export function peerLinksOf({ type, state }: Cell): PeerLinks | undefined {
@@ -29,6 +30,8 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
   private readonly members = new WeakMap<CoreActorState<S>, CoreMember<S>>();
   /** Keyed by `ColdFields`, which is released when the actor stops. The cell itself may be kept alive by a ref. */
   private readonly surviving = new WeakMap<ColdFields, Surviving<S>>();
+  /** The records of restored members in memory that wait for their private keys. */
+  private readonly waiting = new WeakMap<ColdFields, CoreRecord<S>>();
 
   constructor(core: Core<S>, settings: CoreSettings<S>) {
     this.core = core;
@@ -63,7 +66,30 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
       isLost: false,
     };
     this.surviving.set(cold, own);
-    return this.join(state, ctx, own).start(known === undefined, wasHere);
+    const member = this.join(state, ctx, own);
+    if (state.start.lacksPrivateKeys !== true) return member.start(known === undefined, wasHere);
+    member.refusal = keysMissing(state.start.group);
+    return Promise.resolve();
+  }
+
+  withKeys(state: unknown, options: unknown): unknown {
+    return state && this.settings.withKeys?.(state, options as S['Options']);
+  }
+
+  /** Resumes a restored member if the request has its private keys. @returns false for any other request */
+  takeKeys(cell: Cell, request: unknown): boolean {
+    const { kind, options } = (request ?? {}) as { readonly kind?: unknown; readonly options: CoreStart<S>['options'] };
+    if (kind !== SUPPLY_KEYS) return false;
+    const record = this.waiting.get(cell.ensureCold());
+    if (record === undefined) return true;
+    this.waiting.delete(cell.ensureCold());
+    const state = cell.state as CoreActorState<S>;
+    const { lacksPrivateKeys: _lacks, ...start } = state.start;
+    cell.argument = state.start = { ...start, options };
+    state.core = this.withKeys(state.core, options) as S['State'];
+    const subscribers = [...(this.surviving.get(cell.ensureCold())?.subscribers ?? [])];
+    this.restored(cell, { ...record, subscribers })();
+    return true;
   }
 
   run(state: unknown, step: unknown): void {
@@ -80,6 +106,8 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     const { kernel, state } = cell;
     const own = this.surviving.get(cell.ensureCold());
     if (own === undefined) return undefined;
+    const waiting = this.waiting.get(cell.ensureCold());
+    if (waiting !== undefined) return waiting;
     const { memory, subscribers, lives, ahead, records, isLost } = own;
     const isInMemory = records === 'memory';
     const member = this.members.get(state as CoreActorState<S>);
@@ -112,9 +140,16 @@ export class CoreMembers<S extends GroupShape> implements CoreRunner {
     this.surviving.set(cell.ensureCold(), own);
     // The member restarts from its disk with the real clock, because the disk may be ahead of the snapshot.
     if (!isInMemory) return () => {};
+    const state = cell.state as CoreActorState<S>;
+    const join = (): CoreMember<S> => this.join(state, cell.kernel.lifecycle.contextOf(cell) as Context, own);
+    if (state.start.lacksPrivateKeys) {
+      this.waiting.set(cell.ensureCold(), record);
+      join().refusal = keysMissing(state.start.group);
+      return () => {};
+    }
     let proceed: (() => void) | undefined;
     if (refusal !== undefined || running !== undefined) {
-      const member = this.join(cell.state as CoreActorState<S>, cell.kernel.lifecycle.contextOf(cell) as Context, own);
+      const member = join();
       member.refusal = refusal;
       proceed = running && member.resumeFrom(running);
     }

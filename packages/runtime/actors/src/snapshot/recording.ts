@@ -14,6 +14,7 @@
 import { isTroupeError } from '@troupe/protocol';
 import { Causality } from '../causal/causality.ts';
 import { ASK, type Cell, Flag } from '../cell/cell.ts';
+import type { ActorType } from '../definition/actor-type.ts';
 import type { Milliseconds } from '../host/host.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { OfferMessage } from '../naming/offer-messages.ts';
@@ -25,7 +26,7 @@ import { type NodeOrder, nodeOrderOf } from './actor-details.ts';
 import { type FlightRecord, recordOf, whySuspended } from './actor-record.ts';
 import { actorsOf } from './actors-of.ts';
 import { AskNumbers } from './ask-numbers.ts';
-import { withoutPrivateKeys } from './core-record.ts';
+import { runnerOf, withoutPrivateKeys, withoutSuppliedKeys } from './core-record.ts';
 import { NodeNumbers } from './node-numbers.ts';
 import { RecordWriter, type Steps, sentPiece } from './record-writer.ts';
 import { RecordedRefs } from './recorded-refs.ts';
@@ -195,7 +196,7 @@ export class Recording {
     try {
       const definition = tools.refs.numberOf(cell.type.interface);
       const waiting = this.snapshots.waitingFor(cell, bit);
-      const record = this.shown(recordOf(cell, definition, waiting, tools.asks, this.instant));
+      const record = this.shown(recordOf(cell, definition, waiting, tools.asks, this.instant), cell.type);
       this.hasVersions ||= record.version !== undefined;
       this.hasSuspended ||= record.suspended !== undefined;
       const steps = tools.out.writeInSteps(record, kernel.host.buggify?.('an actor copied step by step'));
@@ -215,8 +216,8 @@ export class Recording {
     this.mustFit();
   }
 
-  private shown<T extends object>(record: T): T {
-    return this.marker.isCluster ? withoutPrivateKeys(record) : record;
+  private shown<T extends object>(record: T, type?: ActorType): T {
+    return this.marker.isCluster ? withoutPrivateKeys(record) : withoutSuppliedKeys(record, runnerOf(type));
   }
 
   isCopying(cell: Cell): boolean {

@@ -4,7 +4,14 @@ import type { ActorRef } from '../send/ref.ts';
 export interface RestoredActor {
   readonly ref: ActorRef;
   /** Set if it runs a core. `options` has addresses instead of refs. */
-  readonly member: { readonly group: string; readonly options: unknown; readonly isInMemory: boolean } | undefined;
+  readonly member:
+    | {
+        readonly group: string;
+        readonly options: unknown;
+        readonly isInMemory: boolean;
+        readonly lacksPrivateKeys?: true;
+      }
+    | undefined;
 }
 
 /** On the main node: the restored actors that a service may take over when it starts. It then removes them here. */
