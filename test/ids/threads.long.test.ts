@@ -50,6 +50,14 @@ describe('ids generated concurrently on several threads', () => {
 });
 
 describe('SnowflakeIds', () => {
+  it('gives unique ids on all threads that import a generator with a fixed number', async () => {
+    await using run = await running({ nodes: NODES });
+    const all = await makers(run.system);
+    const start = Date.now();
+    const ids = (await Promise.all(all.map((maker) => maker.ask.fixedFrom(start)))).flat();
+    expect(new Set(ids).size).toBe(ids.length);
+  });
+
   it('waits until an id is available, and uses a leased machine number', async () => {
     await using run = await running({ nodes: NODES });
     const made = await Promise.all((await makers(run.system)).map((maker) => maker.ask.awaited(100)));

@@ -1,15 +1,18 @@
 /** An asynchronous wrapper around `Snowflake`, which does not read a clock or wait by itself. */
 
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RefOf } from '@troupe/actors';
+import type { Context, RefOf } from '@troupe/actors';
+import { currentProcess } from '@troupe/actors/host';
 import { SNOWFLAKE_DEFAULTS, Snowflake, type SnowflakeOptions } from '@troupe/clocks';
 import { assertOption, TroupeError } from '@troupe/protocol';
 import type { MachineIds } from './machine-ids.ts';
+import { claim } from './shared-sequence.ts';
 
 /** Options of `SnowflakeIds`. */
 export interface SnowflakeIdsOptions extends Partial<Omit<SnowflakeOptions, 'machine'>> {
   /**
-   * A fixed machine number, or a `MachineIds` ref that leases one to the calling actor on first use.
+   * A fixed machine number, or a `MachineIds` ref that leases one to the calling actor on first use. The threads
+   * of one process may share a fixed number, but two processes must not.
    *
    * With a lease, all of an actor's generators with the same layout share their state, and use the `backwardMax` of the
    * first.
@@ -79,6 +82,7 @@ export class SnowflakeIds {
   readonly #machine: number | Registry;
   readonly #layout: Partial<Omit<SnowflakeOptions, 'machine'>>;
   readonly #key: string;
+  readonly #sequenceMask: bigint;
   #own: Snowflake | undefined;
 
   constructor({ machine, ...layout }: SnowflakeIdsOptions) {
@@ -86,6 +90,7 @@ export class SnowflakeIds {
     this.#layout = layout;
     const { timeBits, machineBits, sequenceBits, epoch } = { ...SNOWFLAKE_DEFAULTS, ...layout };
     this.#key = [timeBits, machineBits, sequenceBits, epoch].join();
+    this.#sequenceMask = Number.isInteger(sequenceBits) ? (1n << BigInt(sequenceBits)) - 1n : 0n;
   }
 
   /**
@@ -103,9 +108,16 @@ export class SnowflakeIds {
         throw new TroupeError('TROUPE_REVOKED', 'Cannot generate an id: the calling actor has stopped or restarted.');
       const now = time.now();
       const id = ids.take(now);
-      if (id !== undefined) return id;
-      await time.sleep(Math.max(1, ids.readyAt - now));
+      if (id === undefined) await time.sleep(Math.max(1, ids.readyAt - now));
+      else if (this.#isUnused(id, now, time)) return id;
     }
+  }
+
+  #isUnused(id: bigint, now: number, time: IdTime): boolean {
+    if (typeof this.#machine !== 'number') return true;
+    // A simulated run has one thread, and must not depend on the runs in others.
+    const host = (time as Partial<Context>).cell?.kernel.host ?? currentProcess()?.host;
+    return host?.buggify !== undefined || claim(this.#machine, now, id & this.#sequenceMask);
   }
 
   async #generator(time: IdTime): Promise<Snowflake> {
