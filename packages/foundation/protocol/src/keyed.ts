@@ -148,8 +148,9 @@ export interface Keyed<S extends CoreShape> {
  * retried until it succeeds or a new instance persists a record. If writes can fail, the first record of an instance
  * must therefore supersede all earlier records for its key.
  *
- * If a new instance could break the promises of a removed one, as in consensus, use `numbered` keys and retire them. A
- * retired key never gets an instance again. A single record removes the instances and raises the floor, so retirement
+ * A core that sets `rejectsOlderCopy`, such as Raft, rejects `remove` in a group of several nodes, because a new instance
+ * would break the promises of the removed one. Use `numbered` keys and retire them. A retired key
+ * never gets an instance again. A single record removes the instances and raises the floor, so retirement
  * is atomic.
  *
  * @throws TROUPE_CORE_OPTIONS if `instancesMax` is not a positive integer.
@@ -257,7 +258,7 @@ class KeyedCore implements AnyCore {
   #onRequest(state: KeyedState, event: RequestEvent<KeyedRequest<unknown>>, out: Effects<AnyShape>): void {
     const { id, now, request } = event;
     // Requests can come from any caller. An assertion here would let one bad request stop every instance.
-    const problem = this.#validateRequest(request);
+    const problem = this.#validateRequest(request) ?? this.#whyUnsafe(state, request);
     if (problem !== undefined) {
       out.ignore('a malformed request');
       out.reply(id, { kind: 'malformed-request', detail: `Expected ${problem}.` });
@@ -301,6 +302,14 @@ class KeyedCore implements AnyCore {
     if (this.#isKey(request.key)) return undefined;
     const expected = numbered ? 'decimal digits without leading zeros' : `at most ${KEY_LENGTH_MAX} characters`;
     return `a key that is a string of ${expected}, got ${show(request.key)}`;
+  }
+
+  /** A late message would create the instance again, without the votes that its peers rely on. */
+  #whyUnsafe({ options }: KeyedState, { kind }: KeyedRequest<unknown>): string | undefined {
+    if (kind !== 'remove' || this.#core.rejectsOlderCopy !== true) return undefined;
+    const nodes = asRecord(options)?.['nodes'];
+    if (!Array.isArray(nodes) || nodes.length < 2) return undefined;
+    return `a retire request with numbered keys, got remove, which would make this member of ${this.#core.name} forget what it has promised its peers`;
   }
 
   #isKey(key: unknown): key is string {
