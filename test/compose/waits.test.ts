@@ -400,21 +400,6 @@ describe('send', () => {
     network.run(5_000);
     expect([totals(network), network.state(n1).rounds.size]).toEqual([[3, 3, 3], 0]);
   });
-
-  it('keeps a bounded number of calls for a member that is down, and reports the rest', () => {
-    const network = new Network(
-      running(function* ({ send, local }) {
-        const calls = send(n3);
-        for (let count = 0; count < 9_000; count++) calls.total();
-        yield* local.total();
-      }),
-    );
-    network.crash(n3);
-    for (let count = 0; count < 8; count++) network.request(n1, { handler: 'run', payload: undefined });
-    network.run(20);
-    expect(network.state(n1).rounds.size).toBeLessThan(72_000);
-    expect([...network.state(n1).failing]).toEqual(['send']);
-  });
 });
 
 it('start runs at each start, before the requests', () => {

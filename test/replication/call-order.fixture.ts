@@ -1,4 +1,4 @@
-/** A ledger whose results depend on the order of its calls, on Raft, Paxos and PBFT. */
+/** A ledger whose results depend on the order of its calls, and a key-value store, on Raft, Paxos and PBFT. */
 import { deriveKeys } from '@troupe/pbft/internal';
 import type { System } from 'troupe';
 import * as paxos from 'troupe/paxos';
@@ -22,8 +22,12 @@ export const OnRaft = raft.defineRaft(import.meta, 'OnRaft', ledger, { raft: { s
 export const OnPaxos = paxos.definePaxos(import.meta, 'OnPaxos', ledger, { paxos: { snapshotSlots: 64 } });
 export const OnPbft = pbft.definePbft(import.meta, 'OnPbft', ledger, { pbft: { checkpointInterval: 16 } });
 
+export const StoreOnRaft = raft.defineRaft(import.meta, 'StoreOnRaft', raft.keyValue());
+export const StoreOnPaxos = paxos.definePaxos(import.meta, 'StoreOnPaxos', raft.keyValue());
+export const StoreOnPbft = pbft.definePbft(import.meta, 'StoreOnPbft', raft.keyValue());
+
 /** The calls that the three handles share, and Raft's transfer. */
-export type Handle = Pick<RaftHandle, 'leader' | 'propose' | 'read' | 'replaceMember'> &
+export type Handle = Pick<RaftHandle, 'leader' | 'propose' | 'read' | 'follow' | 'replaceMember'> &
   Partial<Pick<RaftHandle, 'transferLeadership'>>;
 type RaftHandle = raft.RaftHandle<Command, null, number, number[]>;
 
@@ -39,3 +43,15 @@ export const start: Record<keyof typeof MEMBERS, (system: System) => Promise<Han
     return pbft.start(system, { machine: OnPbft, nodes: MEMBERS.pbft, storage, keys, authentication: 'mac' });
   },
 };
+
+/** The stores have the same methods, so Raft's type serves for all. */
+export async function startStore(protocol: keyof typeof MEMBERS, system: System): Promise<raft.KeyValueStore> {
+  const options = { nodes: MEMBERS[protocol], storage };
+  if (protocol === 'raft')
+    return new raft.KeyValueStore(await raft.start(system, { ...options, machine: StoreOnRaft }));
+  if (protocol === 'paxos')
+    return new paxos.KeyValueStore(await paxos.start(system, { ...options, machine: StoreOnPaxos })) as never;
+  const keys = deriveKeys({ nodes: options.nodes }, 'test');
+  const handle = await pbft.start(system, { ...options, machine: StoreOnPbft, keys, authentication: 'mac' });
+  return new pbft.KeyValueStore(handle) as never;
+}

@@ -1,7 +1,7 @@
 import { type KeyValueCommand, type KeyValueQuery, keyValue } from '@troupe/state-machine';
 import { expect, it } from 'vitest';
 import type { ClientErrors } from './client/client-errors.ts';
-import { pollAnswers } from './group-handle.ts';
+import { pollAnswers } from './follow.ts';
 import { type KeyValueReplicas, KeyValueStore } from './key-value-store.ts';
 
 const machine = keyValue();

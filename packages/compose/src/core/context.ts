@@ -9,7 +9,7 @@ import { errorOf, type HandlerReply } from './outcome.ts';
 import { copyData, pack, unpack } from './packing.ts';
 import { partReply } from './part-values.ts';
 import { deferPartRequest } from './parts.ts';
-import { startSend, testsOf } from './rounds.ts';
+import { startSend, testsOf, tooManySends } from './rounds.ts';
 import type { Part, RoundResult, Step, Task, Wait } from './state.ts';
 
 /** The execution that a context belongs to. */
@@ -95,9 +95,10 @@ export class Context implements Api {
 
   get tell(): Api['tell'] {
     return (given) =>
-      this.#oneWay('tell', given, (step, members, handler, payload) =>
-        enqueue(step, members, { sequence: step.state.nextSequence++, handler, payload, isOneWay: true }),
-      );
+      this.#oneWay('tell', given, (step, members, handler, payload) => {
+        enqueue(step, members, { sequence: step.state.nextSequence++, handler, payload, isOneWay: true });
+        return undefined;
+      });
   }
 
   get send(): Api['send'] {
@@ -163,9 +164,10 @@ export class Context implements Api {
     const members = this.#members(typeof given === 'string' ? [given] : given);
     return this.#methods((handler, original) => {
       const payload = this.#carried(original);
-      this.#runner.perform([name, members, handler, payload], () =>
+      const behind = this.#runner.perform([name, members, handler, payload], () =>
         transmit(this.#runner.step, members, handler, payload),
       );
+      if (behind !== undefined) throw tooManySends(this.self, behind);
     });
   }
 

@@ -131,6 +131,8 @@ export interface GeneratorContext<Handlers, State = unknown, Memory = never> ext
   /**
    * Sends a call without waiting, and retransmits it until each member has answered or this member crashes. It needs no
    * `yield*`, and continues after the generator has ended.
+   *
+   * @throws TROUPE_SERVICE_OVERLOADED, without sending, if one of the members has not answered 65,536 earlier calls
    */
   readonly send: (members: string | readonly string[]) => OneWayCalls<Handlers>;
   /**

@@ -231,7 +231,11 @@ export function mayHaveWritten(
   { writes, volatileWrites, upon = {}, parts }: Program,
   { input, reply }: Action,
 ): boolean {
-  if (!('handler' in input)) return input[0] === 'tell' || input[0] === 'send' || input[0] === 'indicate';
+  if (!('handler' in input)) {
+    // The result of a `send` that has failed is the member that was behind.
+    const isSent = input[0] === 'send' && !(reply !== null && 'value' in reply && reply.value !== undefined);
+    return isSent || input[0] === 'tell' || input[0] === 'indicate';
+  }
   const { handler, part, kind } = input;
   if (part === undefined)
     return kind !== 'until' && [writes, volatileWrites, upon].some((table) => has(table, handler));

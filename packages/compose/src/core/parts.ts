@@ -14,6 +14,7 @@ import {
   type RequestId,
 } from '@troupe/protocol';
 import { CopyingPort, needsCopies, problemIn, reportProblem } from '@troupe/protocol/internal';
+import { isUserFull, TASKS_MAX, type Upstream } from './backpressure.ts';
 import { has, isObject, mustBe } from './handlers.ts';
 import type { HandlerReply } from './outcome.ts';
 import { pack, unpack } from './packing.ts';
@@ -113,7 +114,7 @@ function isExcluded({ program, state }: Step, peer: NodeId, message: AnyShape['M
 
 const isOfPart = (name: Name): name is KeyedName => typeof name === 'object';
 
-class NamedPort extends PartPort {
+class NamedPort extends PartPort implements Upstream {
   protected readonly step: Step;
   protected readonly name: string;
 
@@ -121,6 +122,11 @@ class NamedPort extends PartPort {
     super(part);
     this.step = step;
     this.name = name;
+  }
+
+  get isUserFull(): boolean {
+    const { step } = this;
+    return has(step.program.upon ?? {}, this.name) && (step.state.tasks.size >= TASKS_MAX || isUserFull(step));
   }
 
   override send(to: NodeId, message: unknown, after?: Name): void {

@@ -4,14 +4,13 @@
  */
 import type { NodeId } from '@troupe/protocol';
 import { reportProblem } from '@troupe/protocol/internal';
+import { isUserFull, TASKS_MAX } from './backpressure.ts';
 import { has } from './handlers.ts';
 import { afterWrite, type HandlerReply } from './outcome.ts';
 import { afterWrites } from './rounds.ts';
 import { keepSession, sessionOf } from './sessions.ts';
 import type { Answer, Call, CallCause, Calls, MemberState, ReactionSession, Session, Step, Task } from './state.ts';
 
-/** A member rejects requests, and calls that would start a generator, while it runs this many generators. */
-export const TASKS_MAX = 16_384;
 /** A generator's waits time out when its caller has not retransmitted for this many ticks, or periods. */
 const LEASE = { ticks: 10_000, periods: 400 } as const;
 /** Health is degraded while a deferred answer makes a member keep more replies than this for one caller. */
@@ -42,7 +41,9 @@ export class ReactingCalls {
       return false;
     const known = replies.get(sequence);
     if (known === undefined) {
-      if (state.tasks.size < TASKS_MAX) return true;
+      // A tell is not retransmitted. The user's generators may wait for the indication of a caller's oldest call.
+      const canWait = !isOneWay && sequence > Math.max(oldest, this.#message.oldest);
+      if (state.tasks.size < TASKS_MAX && !(canWait && isUserFull(this.#step))) return true;
       out.ignore('a call while the member runs too many generators');
     } else if (typeof known === 'number') (state.tasks.get(known)?.cause as CallCause).expiresAt = leaseEnd(this.#step);
     else if (known !== null) answers.push({ sequence, reply: known });

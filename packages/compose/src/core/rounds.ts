@@ -1,5 +1,5 @@
 /** Starts and removes rounds. A round is a call, a sleep or a condition that a generator waits for, or a `send`. */
-import type { NodeId, Ticks } from '@troupe/protocol';
+import { type NodeId, type Ticks, TroupeError } from '@troupe/protocol';
 import { reportProblem } from '@troupe/protocol/internal';
 import { carried } from './carried.ts';
 import { mustBe } from './handlers.ts';
@@ -11,7 +11,7 @@ import { encode } from './table/values.ts';
 
 /** The answers to one member share a message until it has this many. */
 const MERGED_MAX = 64;
-/** Beyond this many unanswered calls of `send`, the oldest is given up. */
+/** While a member has not answered this many calls of `send`, a further one to it fails. */
 const SENDS_MAX = 65_536;
 const NO_TASK = -1;
 
@@ -87,27 +87,46 @@ export function hold(step: Step, member: NodeId, incarnation: number, answers: A
   else queue.push({ to: member, message: { kind: 'answers', incarnation, answers } });
 }
 
-/** Starts a round that no task waits for. */
-export function startSend(step: Step, members: readonly NodeId[], handler: string, payload: unknown): void {
-  if (members.length === 0) return;
+/** Starts a round that no task waits for. Returns a member that is too far behind instead, and then sends nothing. */
+export function startSend(
+  step: Step,
+  members: readonly NodeId[],
+  handler: string,
+  payload: unknown,
+): NodeId | undefined {
+  if (members.length === 0) return undefined;
   const { state, out } = step;
+  const unanswered = (state.unanswered ??= new Map());
+  const behind = members.find((member) => (unanswered.get(member) ?? 0) >= SENDS_MAX);
+  if (behind !== undefined) {
+    const topic = `send to ${behind}`;
+    if (!state.failing.has(topic)) reportProblem(out, topic, tooManySends(state.self, behind).message);
+    state.failing.add(topic);
+    return behind;
+  }
   const sequence = state.nextSequence++;
   const wait: Wait = { kind: 'send', handler, payload, members, size: members.length, timeout: Infinity };
   state.rounds.set(sequence, { task: NO_TASK, wait, replies: new Map(), failures: 0, age: 0 });
+  (state.sends ??= new Set()).add(sequence);
+  for (const member of members) unanswered.set(member, (unanswered.get(member) ?? 0) + 1);
   enqueue(step, members, { sequence, handler, payload, isOneWay: false });
-  if ((state.sends ??= new Set()).add(sequence).size <= SENDS_MAX) return;
-  const oldest = state.sends.values().next().value as number;
-  const { wait: lost, replies } = state.rounds.get(oldest) as Round;
-  endSend(step, oldest);
-  if (state.failing.has('send')) return;
-  state.failing.add('send');
-  const missing = lost.members.filter((member) => !replies.has(member)).join(', ');
-  const detail = `The member ${state.self} has ${SENDS_MAX} unanswered calls of send, and drops the oldest. Check that these members are up: ${missing}.`;
-  reportProblem(out, 'send', detail);
+  return undefined;
 }
 
-export function endSend({ state: { rounds, sends, failing }, out }: Step, sequence: number): void {
+export function tooManySends(self: NodeId, member: NodeId): TroupeError {
+  const message = `The member ${self} cannot send to ${member}, which has not answered ${SENDS_MAX} earlier calls of send. Check that ${member} is up.`;
+  return new TroupeError('TROUPE_SERVICE_OVERLOADED', message, { data: { member } });
+}
+
+export function onSendAnswered({ state: { unanswered, failing }, out }: Step, member: NodeId): void {
+  const left = (unanswered?.get(member) ?? 0) - 1;
+  if (left > 0) unanswered?.set(member, left);
+  else unanswered?.delete(member);
+  if (failing.size > 0 && left < SENDS_MAX / 2 && failing.delete(`send to ${member}`))
+    reportProblem(out, `send to ${member}`);
+}
+
+export function endSend({ state: { rounds, sends } }: Step, sequence: number): void {
   rounds.delete(sequence);
   sends?.delete(sequence);
-  if ((sends?.size ?? 0) < SENDS_MAX / 2 && failing.delete('send')) reportProblem(out, 'send');
 }

@@ -78,6 +78,7 @@ export class Proposer<Request, Reply> {
       answersIn: (reply) => receive(protocol.resultsIn(reply)),
       done: (item, result) => this.done(item, result),
       hasEffects: true,
+      order: group.order,
       onUnknownOutcome: ({ session, sequence }) =>
         session && group.unknownOutcomes.add(session, sequence, this.acknowledge),
     });

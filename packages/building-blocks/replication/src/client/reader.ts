@@ -18,6 +18,8 @@ export interface ReadProtocol<Request, Reply> {
   readonly isForAnyMember: boolean;
   /** Whether a query waits until the client's unknown outcomes are settled, which needs a write. @default !isForAnyMember */
   readonly waitsForOutcomes?: boolean | undefined;
+  /** Whether a query keeps its position among the client's commands. By default it does if it waits for outcomes. */
+  readonly isOrdered?: boolean | undefined;
   requestOf(queries: readonly unknown[]): Request;
   /** Returns the answer to each query, in order. */
   answersIn(reply: Reply): readonly MemberAnswer<unknown>[];
@@ -28,6 +30,7 @@ export class Reader<Request, Reply> {
   private readonly reads: Dispatcher<Request, Reply, MemberAnswer<unknown>>;
 
   constructor(group: ReplicaGroup<Request, Reply>, protocol: ReadProtocol<Request, Reply>) {
+    const { isForAnyMember, waitsForOutcomes = !isForAnyMember, isOrdered = waitsForOutcomes } = protocol;
     this.reads = new Dispatcher(group, {
       isReady: () => true,
       requestOf: (items) => ({ request: protocol.requestOf(items.map(({ data }) => data)), items }),
@@ -48,8 +51,10 @@ export class Reader<Request, Reply> {
             item.fail(group.errors.lostTooOften(item.losses, cause as Error));
       },
       hasEffects: false,
-      isForAnyMember: protocol.isForAnyMember,
-      waitsForOutcomes: protocol.waitsForOutcomes ?? !protocol.isForAnyMember,
+      isForAnyMember,
+      waitsForOutcomes,
+      order: isOrdered ? group.order : undefined,
+      callIn: (data) => (data as { readonly query?: unknown }).query,
     });
   }
 

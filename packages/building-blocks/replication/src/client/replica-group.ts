@@ -2,6 +2,7 @@
 import type { NodeId } from '@troupe/protocol';
 import type { Cancel, Scheduler } from '@troupe/service-kit';
 import type { Admission } from '../checks/admission.ts';
+import type { CallOrder } from './call-order.ts';
 import type { ClientErrors, FailureReason } from './client-errors.ts';
 import { UnknownOutcomes } from './unknown-outcomes.ts';
 
@@ -31,6 +32,8 @@ export abstract class ReplicaGroup<Request, Reply> {
   readonly errors: ClientErrors;
   /** The commands that linearizable reads must wait for. */
   readonly unknownOutcomes: UnknownOutcomes;
+  /** @internal Orders commands and linearizable reads. Set it before a proposer or a reader is created. */
+  order: CallOrder | undefined;
   /** Why the group has no leader, if a replica has reported a reason. */
   whyNoLeader: FailureReason | undefined;
   /** The error with which the state machine crashed a replica, until a request succeeds again. Timeouts name it as their cause. */

@@ -1,3 +1,4 @@
+import type { CallOrder } from './call-order.ts';
 import type { PendingCall } from './pending-call.ts';
 
 /** What a `Dispatcher` needs to know about the calls that it carries. */
@@ -20,6 +21,10 @@ export interface Work<Request, Reply, Answer> {
   readonly isForAnyMember?: boolean;
   /** Whether a call waits until the unknown outcomes before it are settled. @default false */
   readonly waitsForOutcomes?: boolean;
+  /** The order that the calls take part in, if any. */
+  readonly order?: CallOrder | undefined;
+  /** Returns the user's command or query in a call's data. By default it is the data itself. */
+  callIn?(data: unknown): unknown;
   /** Called before a call fails with an unknown outcome. */
   onUnknownOutcome?(item: PendingCall): void;
   /** Called when an attempt has failed, before its calls are resent. It may fail them instead. `sentAt` is on the scheduler's clock. */

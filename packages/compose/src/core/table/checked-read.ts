@@ -4,10 +4,10 @@
  * A check encodes the state before and after the read. That cost grows with the state, so each handler has a budget of
  * bytes, and its other reads are not checked. The comparison of members finds a change that such a read has made.
  */
-import { type ErrorKind, TroupeError } from '@troupe/protocol';
+import { TroupeError } from '@troupe/protocol';
 import { isBuiltIn, isRecord } from '@troupe/protocol/internal';
 import { atOnce } from '@troupe/state-machine';
-import { finishScansNow, type TableState } from './table-state.ts';
+import { damaged, finishScansNow, type TableState } from './table-state.ts';
 import { decodeInTurns, prefixOf } from './values.ts';
 
 /** A check covers only this much of a state, or it would hold up heartbeats. It is also the first and the largest budget. */
@@ -21,17 +21,21 @@ const PARTIAL_CHECK_BYTES = 4 * CHECK_BYTES_MAX;
 
 /** By handler. A handler that has changed the state has an infinite budget, and no limit on its checks. */
 const budgets = new WeakMap<TableState, Map<string, number>>();
+/** The functions that have made a member restart. The new state's checks cover all of it, so that happens only once. */
+const damaging = new WeakSet<object>();
 
 /**
  * Returns the result of `read`, and undoes a change if the check has covered the whole state. A change inside a date, a
- * binary or an instance, such as a cached total, is then no error.
+ * binary or an instance, such as a cached total, is then no error. After a partial check, a change marks the state as
+ * `damaged`, and the member restarts from its log.
  *
+ * @param code the function of the handler
  * @throws TROUPE_PROTOCOL_HANDLER_FAILED for any other change
  */
-export function checkedRead<T>(state: TableState, handler: string, read: () => T): T {
+export function checkedRead<T>(state: TableState, handler: string, read: () => T, code: object = read): T {
   const byHandler = budgets.get(state) ?? new Map<string, number>();
   budgets.set(state, byHandler);
-  const budget = byHandler.get(handler) ?? CHECK_BYTES_MAX;
+  const budget = byHandler.get(handler) ?? (damaging.has(code) ? Infinity : CHECK_BYTES_MAX);
   if (budget < 0) {
     byHandler.set(handler, budget + BYTES_PER_READ);
     return read();
@@ -47,8 +51,12 @@ export function checkedRead<T>(state: TableState, handler: string, read: () => T
     if (areEqual(bytes, prefixOf(state.data, limit).bytes)) return;
     byHandler.set(handler, Infinity);
     const changed = state.data;
-    if (!isWhole)
-      throw changedBy(handler, 'changed the state of a member, which is too large to restore', 'outcome-unknown');
+    if (!isWhole) {
+      const error = changedBy(handler, 'changed the state of a member, which restarts from its log');
+      damaging.add(code);
+      damaged.set(state, new TroupeError('TROUPE_STATE_DIFFERS', error.message, { kind: 'unavailable' }));
+      throw error;
+    }
     state.data = atOnce(decodeInTurns(bytes));
     if (!areEqual(structureOf(state.data), structureOf(changed))) throw changedBy(handler, 'tried to change the state');
   };
@@ -59,9 +67,9 @@ export function checkedRead<T>(state: TableState, handler: string, read: () => T
   }
 }
 
-function changedBy(handler: string, effect: string, kind: ErrorKind = 'failed'): TroupeError {
+function changedBy(handler: string, effect: string): TroupeError {
   const message = `The read '${handler}' ${effect}. Move it to 'on', or change a copy, such as the result of toSorted().`;
-  return new TroupeError('TROUPE_PROTOCOL_HANDLER_FAILED', message, { kind, data: { handler } });
+  return new TroupeError('TROUPE_PROTOCOL_HANDLER_FAILED', message, { kind: 'failed', data: { handler } });
 }
 
 function areEqual(a: ArrayLike<unknown>, b: ArrayLike<unknown>): boolean {

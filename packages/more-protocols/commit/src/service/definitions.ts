@@ -4,9 +4,13 @@ import { defineRaft } from '@troupe/raft/service';
 import { HOOKS } from '@troupe/state-machine/internal';
 import { decisionLog, transactionalStore } from '../index.ts';
 
-export const DecisionLog = defineRaft(
-  import.meta,
-  'DecisionLog',
-  Object.assign({ [HOOKS]: { isBuiltIn: true } }, decisionLog),
+const SHARED = { hasUnorderedReads: true };
+
+export const DecisionLog = Object.assign(
+  defineRaft(import.meta, 'DecisionLog', Object.assign({ [HOOKS]: { isBuiltIn: true } }, decisionLog)),
+  SHARED,
 );
-export const TransactionalGroup = defineRaft(import.meta, 'TransactionalGroup', transactionalStore);
+export const TransactionalGroup = Object.assign(
+  defineRaft(import.meta, 'TransactionalGroup', transactionalStore),
+  SHARED,
+);

@@ -4,10 +4,13 @@ import { ticks } from '@troupe/protocol';
 import { defineRaft, type RaftDefinition } from '@troupe/raft/service';
 import { type LockCommand, type LockQuery, type LockResult, lockTable } from '../index.ts';
 
-export const LockTable: RaftDefinition<LockCommand, LockQuery, LockResult, readonly string[]> = defineRaft(
-  import.meta,
-  'LockTable',
-  lockTable,
-  // Claims expire by log time at the next command, so an idle table needs no timer.
-  { raft: { quiesceTicks: ticks(1_000) } },
-);
+export const LockTable: RaftDefinition<LockCommand, LockQuery, LockResult, readonly string[]> = {
+  ...defineRaft(
+    import.meta,
+    'LockTable',
+    lockTable,
+    // Claims expire by log time at the next command, so an idle table needs no timer.
+    { raft: { quiesceTicks: ticks(1_000) } },
+  ),
+  hasUnorderedReads: true,
+};

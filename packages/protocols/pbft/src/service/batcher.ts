@@ -2,7 +2,7 @@
 
 import { threshold } from '@troupe/protocol/internal';
 import { BlockWriter, PendingCall } from '@troupe/replication';
-import { type Admission, asTree, copyCall } from '@troupe/replication/internal';
+import { type Admission, asTree, type CallOrder, copyCall, type Sender } from '@troupe/replication/internal';
 import { checkCaller, type RequestOptions, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { decoded, type Measured } from '@troupe/state-machine/internal';
 import type { PbftOutcome } from '../index.ts';
@@ -22,6 +22,7 @@ export interface BatcherOptions {
   readonly kind: 'command' | 'query';
   readonly requestBytesMax: number;
   readonly admission?: Admission | undefined;
+  readonly order?: CallOrder | undefined;
   readonly gate?: WriteGate | undefined;
   /** Returns an error while the replicas do not admit this client. */
   readonly rejection?: (() => Error | undefined) | undefined;
@@ -37,7 +38,7 @@ interface Batch {
   readonly abandon: () => void;
 }
 
-export class Batcher {
+export class Batcher implements Sender {
   private readonly scheduler: Scheduler;
   private readonly options: BatcherOptions;
   private readonly blocks: BlockWriter;
@@ -89,10 +90,19 @@ export class Batcher {
           this.giveUp(call, CLIENT_ERRORS.cancelled(signal));
           this.abandonQueries();
         });
+      this.options.order?.enter(call, copy, this, options);
       this.queue.push(call);
       this.queuedBytes += bytes;
       this.schedule();
     });
+  }
+
+  release(): void {
+    this.schedule();
+  }
+
+  restartTimeout(call: PendingCall): void {
+    call.start(this.scheduler.now());
   }
 
   /** Whether a command that ended with an unknown outcome is still in flight. */
@@ -156,7 +166,8 @@ export class Batcher {
     if (areCurrent === undefined) return releases?.whenKnown?.(resume);
     const rule = areCurrent ? Rule.Message : Rule.Tree;
     if (gate?.admits(queue, now, resume) === false) return this.dropSettled();
-    const end = admission?.admitted(queue, resume) ?? queue.length;
+    const held = queue.findIndex(({ isHeld, isSettled }) => isHeld && !isSettled);
+    const end = Math.min(admission?.admitted(queue, resume) ?? queue.length, held === -1 ? queue.length : held);
     let taken = 0;
     while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end, rule);
     if (taken > 0) this.queue = queue.slice(taken);

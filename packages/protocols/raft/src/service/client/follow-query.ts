@@ -7,7 +7,7 @@ import type { Subscription } from '@troupe/actors';
 import { onAbort } from '@troupe/actors/internal';
 import type { NodeId } from '@troupe/protocol';
 import type { FollowOptions, MemberAnswer } from '@troupe/replication';
-import { checkRequestOptions, isUnsendable, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { isUnsendable, type Scheduler, TIMEOUT_DEFAULT } from '@troupe/service-kit';
 import { CallRecord } from '@troupe/service-kit/internal';
 import type { ReadConsistency } from '../../index.ts';
 import { raftError } from '../errors.ts';
@@ -30,8 +30,8 @@ export async function* follow<Query, Answer>(
   query: () => Query,
   answerOf: (answer: MemberAnswer<unknown>) => Answer,
   options: FollowOptions<Answer>,
+  firstConsistency: ReadConsistency = 'stale',
 ): AsyncGenerator<Answer, void> {
-  checkRequestOptions('handle.follow', options, ['hasMore']);
   const { timeout = TIMEOUT_DEFAULT, signal, hasMore } = options;
   using updates = new Updates(handle);
   const isOver = (): boolean => signal?.aborted === true;
@@ -41,7 +41,7 @@ export async function* follow<Query, Answer>(
   let askTimeout = IDLE_MILLISECONDS;
   /** The attempts since the last answer. Their timeout starts with the first failure. */
   let failing: CallRecord | undefined;
-  let consistency: ReadConsistency = 'stale';
+  let consistency = firstConsistency;
   while (!isOver()) {
     members.mustBeOpen();
     const { ids } = members;

@@ -91,9 +91,9 @@ export abstract class RaftGroup extends ReplicaGroup<RaftRequest, RaftReply> {
   }
 
   /** Creates a reader for one consistency level. */
-  reader(consistency: ReadConsistency): RaftReader {
+  reader(consistency: ReadConsistency, isOrdered?: boolean): RaftReader {
     const requestOf = (queries: readonly unknown[]): RaftRequest => ({ kind: 'read', queries, consistency });
-    return new Reader(this, { isForAnyMember: consistency === 'stale', requestOf, answersIn });
+    return new Reader(this, { isForAnyMember: consistency === 'stale', isOrdered, requestOf, answersIn });
   }
 
   private onStatus(id: NodeId, { leader, term, diskFailure, configuration, isQuiescent }: RaftStatus): void {
