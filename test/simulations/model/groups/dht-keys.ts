@@ -35,7 +35,7 @@ export class KeyModel {
     return this.#conflicts === 'counter' ? { merge: dht.pnCounter.merge as dht.Merge<unknown> } : {};
   }
 
-  /** The keys that a scan lists, sorted. */
+  /** The keys that the members hold, sorted. */
   get listed(): string[] {
     return [...this.values.keys()].filter((key) => !isStrong(key)).sort();
   }
@@ -56,10 +56,12 @@ export class KeyModel {
     await this.list(store);
   }
 
-  async list(store: dht.DhtHandle): Promise<void> {
+  /** @param hasRaft whether the Raft group serves, which a prefix that covers strong keys needs */
+  async list(store: dht.DhtHandle, hasRaft = this.all.some(isStrong)): Promise<void> {
     const run = this.#run;
-    const [prefix, limit] = [run.pick('prefix', ['', 'a', 'k1']), run.pick('limit', [1_000, 4])];
-    const expected = this.listed.filter((key) => key.startsWith(prefix));
+    const prefixes = hasRaft ? ['', 'a', 'k1', STRONG] : ['a', 'k', 'k1'];
+    const [prefix, limit] = [run.pick('prefix', prefixes), run.pick('limit', [1_000, 4])];
+    const expected = [...this.values.keys()].filter((key) => key.startsWith(prefix)).sort();
     if (run.oneIn(2, 'keys')) return run.expect('the keys', await store.keys(prefix), expected);
     const pages = [await store.scan({ prefix, limit })];
     for (const { cursor } of pages) if (cursor !== undefined) pages.push(await store.scan({ prefix, limit, cursor }));
