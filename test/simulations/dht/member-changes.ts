@@ -182,7 +182,8 @@ async function interrupt(
   });
   await run.world.sleep(run.choose('interrupted after', ticks));
   run.note(label);
-  op.tolerate(VOTER_RESUMES);
+  // The power can fail while the store of a new voter is being created.
+  op.tolerate(VOTER_RESUMES, /its addition was interrupted/);
   await op.stop();
   return await outcome;
 }
