@@ -8,6 +8,11 @@ export interface LifetimeHost extends Pick<ClientHost, 'isEnded' | 'onEnd'> {
   readonly log: Pick<Logger, 'warn'>;
 }
 
+const owned = new WeakSet<object>();
+
+/** Whether a handle is a part of another, which decides when it closes. */
+export const isOwned = (part: object): boolean => owned.has(part);
+
 /**
  * The resources of one handle, from `start` or `attach` until it closes. It closes when the start fails, when the handle
  * is closed, or when the handle's owner ends.
@@ -47,6 +52,7 @@ export class Lifetime<Host extends LifetimeHost = ClientHost> {
 
   /** Disposes of an actor or an inner handle when the handle closes, unless it has already ended with the owner. */
   own<T extends AsyncDisposable>(part: T): T {
+    owned.add(part);
     this.defer(async () => {
       try {
         if (!this.host.isEnded) await part[Symbol.asyncDispose]();

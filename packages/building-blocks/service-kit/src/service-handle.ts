@@ -6,10 +6,13 @@ import { bindHandle } from './bound-handles.ts';
 import { cachedClient } from './client-cache.ts';
 import { type ClientHost, type ClientOwner, clientHost, isEntityOwner } from './client-host.ts';
 import { type GroupName, watchMembers } from './groups/member-actors.ts';
-import { Lifetime, type LifetimeHost } from './lifetime.ts';
+import { isOwned, Lifetime, type LifetimeHost } from './lifetime.ts';
 import { monitorRestored, registerService } from './monitoring/service-monitor.ts';
 import type { RequestOptions } from './request-options.ts';
 import { releaseStores, restoredIn } from './restored-service.ts';
+
+/** By handle: the system that has started its service. */
+const starters = new WeakMap<object, System>();
 
 /** The base of every handle that `start` and `attach` return. */
 export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable, Disposable {
@@ -33,8 +36,18 @@ export abstract class ServiceHandle<Status = unknown> implements AsyncDisposable
     if (!this.#lifetime.isShared) await this.#lifetime.close();
   }
 
+  /**
+   * Closes the handle. If a system has started the service, this first waits up to `drainTimeout` until the system's
+   * actors have no messages left, because those may need the service.
+   */
   [Symbol.asyncDispose](): Promise<void> {
-    return this.close();
+    const idle = this.#lifetime.isClosed || isOwned(this) ? undefined : starters.get(this)?.whenIdle();
+    if (idle === undefined) return this.close();
+    return idle.then((isIdle) => {
+      if (!isIdle)
+        this.#lifetime.host.log.warn({ name: this.name }, 'closing a service while actors still have messages');
+      return this.close();
+    });
   }
 
   /** Begins to close the handle, without waiting. Use `await using` for a handle from `start`. */
@@ -65,6 +78,7 @@ export async function startService<H extends Pick<ServiceHandle, 'status'>>(
     const handle = await opened(lifetime, open);
     entry.status = (options) => handle.status(options);
     entry.handle = handle;
+    if (owner instanceof System) starters.set(handle, owner);
     return handle;
   } catch (error) {
     // A service's actors are named after it. The error about a restored member already has the cause.

@@ -1,6 +1,6 @@
 import type { KernelListener } from '@troupe/actors/host';
 
-/** `draining`: a drain begins to wait for queued messages. `stopping`: the system stops its actors. */
+/** `draining`: the system begins to wait for its services. `stopping`: the system stops its actors. */
 export type ShutdownPhase = 'draining' | 'stopping';
 
 /** The functions that the services of a system run before each phase of its shutdown. */

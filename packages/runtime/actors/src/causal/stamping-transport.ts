@@ -42,6 +42,10 @@ export class StampingTransport implements Transport {
     return this.inner.hasUnread?.(node) ?? true;
   }
 
+  hasInbound(node: number): boolean {
+    return this.inner.hasInbound?.(node) ?? true;
+  }
+
   onRoom(node: number, resume: () => void, target?: number): void {
     this.inner.onRoom(node, resume, target);
   }

@@ -61,11 +61,6 @@ export class DeadLetters {
     (stats[Stat[REASONS[reason]]] as number) += messages;
   }
 
-  /** Whether all letters have been sent to the main node. */
-  get isQuiet(): boolean {
-    return this.waiting.last === undefined;
-  }
-
   sendToMain(): void {
     if (this.waiting.last === undefined) return;
     const { kept } = this.waiting;

@@ -7,6 +7,11 @@ import type { ActorRef } from '../send/ref.ts';
 import { Supervisor } from '../supervision/supervisor.ts';
 import { testSystem } from '../testkit/index.ts';
 
+function expectQuiet(system: ReturnType<typeof testSystem>): void {
+  const { enqueued, ended } = system.counters().get('main') ?? {};
+  expect([ended, system.kernel.dispatcher.isIdle]).toEqual([enqueued, true]);
+}
+
 const Plain = defineActor(import.meta, 'Plain', {
   init: () => ({}),
   hooks: { stopped: () => {} },
@@ -62,7 +67,7 @@ describe('an error thrown by the runtime', () => {
           fields: { err: { message: 'the runtime is broken' } },
         },
       ]);
-      expect(system.kernel.isQuiet).toBe(true);
+      expectQuiet(system);
     });
 
   it('does not crash the node even if the forced end also throws', async () => {
@@ -137,7 +142,7 @@ describe('an end-of-turn task', () => {
     closing.tell.close();
     await system.settle();
     expect(await other.ask.ping()).toBe('pong');
-    expect(system.kernel.isQuiet).toBe(true);
+    expectQuiet(system);
     expect(system.counters().get('main')).toMatchObject({ failed: 1, serving: 0 });
   });
 

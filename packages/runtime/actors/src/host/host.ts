@@ -109,6 +109,8 @@ export interface Transport {
   hasRoom(node: number, target?: number): boolean;
   /** Returns false only if the node has read every tell and ask from this one. */
   hasUnread?(node: number): boolean;
+  /** Returns false only if this node has read every tell and ask from that one, which is in the same process. */
+  hasInbound?(node: number): boolean;
   /** Calls `resume` once, when `hasRoom` has become true or the node is gone. */
   onRoom(node: number, resume: () => void, target?: number): void;
   /**

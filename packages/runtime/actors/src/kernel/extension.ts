@@ -27,7 +27,7 @@ export interface KernelListener {
   /** Another node cancelled an ask after this node had replied to it. */
   onReplyCancelled?(node: number, correlation: number): void;
   /**
-   * On the main node: a drain is about to begin, or the system to stop its actors. That waits for the promise, before
+   * On the main node: the system is about to wait for its services, or to stop its actors. That waits for the promise, before
    * any `beforeStop` is called.
    */
   beforeShutdown?(phase: 'draining' | 'stopping'): Promise<void>;
@@ -36,7 +36,7 @@ export interface KernelListener {
    * promise, which should settle within `timeout` milliseconds.
    */
   beforeStop?(node: number, timeout: number): Promise<void>;
-  /** Returns whether the listener has work outside any mailbox, for which a drain must wait. */
+  /** Returns whether the listener has work outside any mailbox, for which the end of the system or node must wait. */
   isBusy?(): boolean;
   /** The system is about to stop its actors, or this node is about to close. It may be called twice. */
   onStopping?(): void;

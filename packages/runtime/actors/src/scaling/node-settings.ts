@@ -33,4 +33,6 @@ export interface RemoveNodeOptions {
    * @default the system's `drainTimeout`
    */
   readonly timeout?: Milliseconds;
+  /** Interrupts the running handlers and drops the messages, without an error. `stopped` hooks still run. */
+  readonly discard?: boolean;
 }

@@ -74,7 +74,7 @@ function tellRemote(ref: ActorRef, kind: number, payload: unknown): void {
   if (ctx?.revoked) return kernel.current.dropRevoked(ctx, ref, kind, kernel.copy(payload, 'payload'));
   const sender = kernel.running ?? ctx?.cell;
   if (nodeIndex === kernel.index) return tellAbsent(ref, kind, kernel.copy(payload, 'payload'), sender);
-  if (nodeIndex === kernel.nodes.leaving)
+  if (nodeIndex === kernel.nodes.leaving && !kernel.nodes.accepts(nodeIndex, sender))
     return kernel.deadLetters.add(ref, kind, kernel.copy(payload, 'payload'), 'node-down', sender);
   const { transport } = kernel.host;
   if (sender === undefined && !transport.hasRoom(nodeIndex, ref.id)) mustFitBacklog(ref, kind, payload);

@@ -128,7 +128,7 @@ const UNWANTED: ReadonlySet<string> = new Set(['stream-item', 'spawn']);
 
 /** Whether it is a request to stop an actor after the messages on the other lane. */
 const followsMessages = ({ message }: Resent): boolean =>
-  message.type === 'control' && 'barrier' in (message.message as object);
+  message.type === 'control' && (message.op === 'stop' || message.op === 'child-discard');
 
 const NO_DETAILS: ActorDetails = {};
 

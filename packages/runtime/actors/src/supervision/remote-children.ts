@@ -79,6 +79,7 @@ export class RemoteChildren {
       reason: undefined,
     };
     const { ctx } = parent;
+    (parent.ensureCold().spawnedOn ??= new Set()).add(node);
     const named = order.name === undefined ? undefined : `${node}/${order.name}`;
     const end = await this.turnOn(node, parent, ctx, named);
     let over: (() => void) | undefined;

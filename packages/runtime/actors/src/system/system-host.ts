@@ -10,8 +10,8 @@ export interface SystemHost {
   setRef(isRef: boolean): void;
   /** Returns the counters of the other nodes, by node name. */
   counters(): ReadonlyMap<string, Counters>;
-  /** Resolves with true when no messages are queued or in flight, or with false after `timeout` milliseconds. */
-  quiet(timeout: number): Promise<boolean>;
+  /** In a cluster: resolves when other processes have acknowledged all messages, or after `timeout` milliseconds. */
+  flush?(timeout: number): Promise<unknown>;
   /** Terminates a node's thread, as a crash would. */
   kill(node: string, orderedBy: string): Promise<void>;
   /** Set if the host can add and remove nodes. */

@@ -5,6 +5,7 @@ export { type FrameSink, FULL, HELD, LEAVE, SENT, TAKEN, type Verdict } from './
 export {
   createRingMemory,
   frameExcluder,
+  InFlight,
   RING_BYTES_DEFAULT,
   type RingMemory,
   readLedger,

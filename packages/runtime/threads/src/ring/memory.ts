@@ -59,6 +59,8 @@ export const HEAD = 2 * LINE_WORDS;
 export const WANTS_ROOM = 3 * LINE_WORDS;
 /** The number of frames that the reader rejected. It has missed any shapes that they announced. */
 export const REJECTED_FRAMES = 3 * LINE_WORDS + 1;
+/** 1 while the writer keeps frames that it could not write yet. */
+const HAS_BACKLOG = 3 * LINE_WORDS + 2;
 /** The writer's counts of frames published and written, used to account for messages after a crash. */
 export const PUBLISHED_FRAMES = 4 * LINE_WORDS;
 export const SHAPES_LENGTH = 4 * LINE_WORDS + 1;
@@ -114,6 +116,27 @@ export function readLedger(memory: RingMemory): RingLedger {
     unread,
     messages: between(unread, between(control[EXCLUDED.written]!, control[EXCLUDED.read]!)),
   };
+}
+
+/** Shows the reader whether frames are on their way to it, without a message to the writer, whose thread may be busy. */
+export class InFlight {
+  readonly #control: Int32Array;
+
+  constructor(memory: RingMemory) {
+    this.#control = new Int32Array(memory.control);
+  }
+
+  /** The writer sets it before it keeps a frame back, and clears it after it has written the last such frame. */
+  setBacklog(hasBacklog: boolean): void {
+    Atomics.store(this.#control, HAS_BACKLOG, Number(hasBacklog));
+  }
+
+  get isEmpty(): boolean {
+    const control = this.#control;
+    // Read the flag first. Otherwise the writer could move its backlog to the ring between the two reads.
+    if (Atomics.load(control, HAS_BACKLOG) !== 0) return false;
+    return Atomics.load(control, WRITTEN_FRAMES) === control[CONSUMED_FRAMES];
+  }
 }
 
 /**

@@ -1,8 +1,7 @@
 /** A system with a single node, which runs on the calling thread. */
 
 import { availableParallelism } from 'node:os';
-import { performance } from 'node:perf_hooks';
-import { clearInterval, setInterval, setTimeout } from 'node:timers';
+import { clearInterval, setInterval } from 'node:timers';
 import {
   type CausalityOptions,
   type GivenKernelOptions,
@@ -52,7 +51,6 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
       host.setRef(isRef);
     },
     counters: () => new Map(),
-    quiet: (timeout) => quiet(() => kernel.isQuiet, timeout),
     kill: killNone,
   };
   const system = new System(kernel, options.network?.around(systemHost) ?? systemHost, options);
@@ -61,24 +59,4 @@ export function inlineSystem(options: InlineOptions, log: Logger): System {
   failWithSystem(system);
   compute.open(kernel.use(Monitor));
   return system;
-}
-
-/** The polling interval, in milliseconds. */
-const POLL_MILLISECONDS = 2;
-
-/**
- * Polls until `isQuiet` is true `times` times in a row, or `timeout` expires. `isQuiet` receives the remaining time.
- */
-export async function quiet(
-  isQuiet: (left: number) => boolean | Promise<boolean>,
-  timeout: number,
-  times = 2,
-): Promise<boolean> {
-  const until = performance.now() + timeout;
-  for (let held = 0; ;) {
-    held = (await isQuiet(Math.max(0, until - performance.now()))) ? held + 1 : 0;
-    if (held === times) return true;
-    if (performance.now() >= until) return false;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MILLISECONDS));
-  }
 }

@@ -98,7 +98,6 @@ export class Stage implements AsyncDisposable {
         close: async () => void this.transport.close(),
         setRef() {},
         counters: () => new Map(),
-        quiet: async () => true,
         kill: async () => {},
       },
       { supervision: { intensity: 1_000_000 } },

@@ -7,6 +7,7 @@ import {
   type FrameSink,
   frameExcluder,
   HELD,
+  InFlight,
   LEAVE,
   PortReceiver,
   RedeliveringReader,
@@ -24,6 +25,7 @@ export class InboundLane {
   declare readonly reader: RingReader;
   declare readonly sink: FrameSink;
   declare readonly made: RingMade;
+  declare readonly inFlight: InFlight;
   declare private readonly kernel: Kernel;
   /** Called when a frame that was left in the ring should be offered again. */
   onResume: () => void = () => {};
@@ -65,6 +67,7 @@ export class InboundLane {
       this.sink = this.holdingSink(reader, redelivery);
       if (made.survives !== undefined) reader.recover(blamesWaiting);
     }
+    this.inFlight = new InFlight(made.memory);
     if (made.lane === DATA) this.exclude = frameExcluder(made.memory, 'read');
   }
 

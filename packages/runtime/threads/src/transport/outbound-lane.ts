@@ -14,6 +14,7 @@ import {
   type Doorbell,
   type FlushQueue,
   frameExcluder,
+  InFlight,
   PortSender,
   type Pump,
   type RingMemory,
@@ -69,6 +70,7 @@ export class OutboundLane {
   private id = '';
   declare readonly backlog: Backlog;
   private exclude: (() => void) | undefined = undefined;
+  private inFlight: InFlight | undefined = undefined;
   private isClosed = false;
 
   constructor(setup: LaneSetup, node: number, lane: Lane, redelivers: boolean, port: MessagePort, life: number) {
@@ -102,6 +104,7 @@ export class OutboundLane {
         return this.onWritten(target);
       this.setup.pump.awaitRoom(writer, this.drain);
     }
+    this.inFlight?.setBacklog(true);
     this.backlog.add(type, kind, target, sender, correlation, deadline, payload, extra);
     return false;
   }
@@ -109,11 +112,6 @@ export class OutboundLane {
   /** Whether the backlog is empty and the ring has no unread frames. */
   get isQuiet(): boolean {
     return this.backlog.isQuiet && (this.memory === undefined || readLedger(this.memory).unread === 0);
-  }
-
-  /** The number of frames written to the ring, modulo 2^32. */
-  get written(): number {
-    return this.writer?.counters.frames ?? 0;
   }
 
   /** Called when the reader's thread exits. The lane waits for the next incarnation. */
@@ -179,7 +177,10 @@ export class OutboundLane {
   private open(): RingWriter {
     const { kernel, doorbell, flushes, ringBytes } = this.setup;
     this.memory = createRingMemory(ringBytes(), { redelivers: this.redelivers });
-    if (this.lane === DATA) this.exclude = frameExcluder(this.memory, 'written');
+    if (this.lane === DATA) {
+      this.exclude = frameExcluder(this.memory, 'written');
+      this.inFlight = new InFlight(this.memory);
+    }
     this.id = this.setup.nextRingId();
     const theirs = this.makeOutOfBand();
     const encoder = new Encoder({
@@ -226,5 +227,6 @@ export class OutboundLane {
         this.onWritten(target),
     );
     if (!hasGone) this.setup.pump.awaitRoom(writer, this.drain);
+    else if (this.backlog.isQuiet) this.inFlight?.setBacklog(false);
   };
 }

@@ -213,6 +213,16 @@ export class RingTransport implements Transport {
     return this.dataLane(node)?.isQuiet === false;
   }
 
+  hasInbound(node: number): boolean {
+    const peer = this.peers[node];
+    if (peer === undefined || this.deadLanes.has(node)) return true;
+    // The ring is announced through the port, which this thread may read later than other rings.
+    if (!peer.made.has(DATA) && this.readPort(peer)) soon(() => this.pump.wake());
+    const lane = peer.inbound.find(({ made }) => made.lane === DATA);
+    // Frames from before a restart of this node were counted as read, and are offered again.
+    return lane !== undefined && (!lane.inFlight.isEmpty || lane.reader.isReady || lane.reader.isBlocked);
+  }
+
   onRoom(node: number, resume: () => void, target?: number): void {
     if (this.hasRoom(node, target)) soon(resume);
     else this.backlogOf(node)?.onRoom(resume, target);
@@ -313,13 +323,6 @@ export class RingTransport implements Transport {
     );
   }
 
-  /** The total frames written to running nodes. It is meaningful only in comparison with an earlier value. */
-  get written(): number {
-    let frames = 0;
-    for (const peer of this.peers) for (const lane of peer?.lanes ?? []) frames += lane.written;
-    return frames;
-  }
-
   /** Closes all lanes. @returns the number of messages from dead nodes that were never read. */
   close(): number {
     this.flush();
@@ -384,6 +387,16 @@ export class RingTransport implements Transport {
     return lane;
   }
 
+  /** Handles the announcements that wait in a peer's port. @returns whether there was a wake-up among them */
+  private readPort(peer: Peer): boolean {
+    let isWoken = false;
+    for (let left = receiveMessageOnPort(peer.port); left !== undefined; left = receiveMessageOnPort(peer.port)) {
+      if (typeof left.message === 'object' && left.message !== null) this.accept(peer, left.message);
+      else isWoken = true;
+    }
+    return isWoken;
+  }
+
   /** Handles a ring announcement from a peer. */
   private accept(peer: Peer, message: object): void {
     if (this.peers[peer.node] !== peer) return;
@@ -431,8 +444,7 @@ export class RingTransport implements Transport {
     const peer = this.peers[node];
     if (peer === undefined) return 0;
     // The peer's last ring announcements may still be in the port.
-    for (let left = receiveMessageOnPort(peer.port); left !== undefined; left = receiveMessageOnPort(peer.port))
-      if (typeof left.message === 'object' && left.message !== null) this.accept(peer, left.message);
+    this.readPort(peer);
     this.setPeer(node, undefined);
     this.doorbell(node).wake = () => {};
     for (const { reader } of peer.inbound) this.pump.remove(reader);

@@ -175,10 +175,7 @@ class MainNetwork implements actors.ClusterConnection {
     return {
       ...host,
       cluster: this.cluster(),
-      quiet: async (timeout) => {
-        const until = this.timers.now() + timeout;
-        return (await host.quiet(timeout)) && (await this.flush(until - this.timers.now()));
-      },
+      flush: (timeout) => this.flush(timeout),
       close: async () => {
         await this.flush(FLUSH_TIMEOUT);
         await this.membership?.leave();

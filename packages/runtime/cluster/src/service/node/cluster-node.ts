@@ -114,6 +114,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       hasRoom: (node, target) =>
         node < REMOTE_FIRST ? local.hasRoom(node, target) : (this.findLink(node)?.hasRoom(target) ?? true),
       hasUnread: (node) => local.hasUnread?.(node) ?? true,
+      hasInbound: (node) => local.hasInbound?.(node) ?? true,
       onRoom: (node, resume, target) => {
         const link = this.findLink(node);
         if (node < REMOTE_FIRST) local.onRoom(node, resume, target);

@@ -152,6 +152,7 @@ export class SimHost implements Host {
         if (backlog === undefined || backlog.hasRoom(target)) this.turns.soon(resume);
         else backlog.onRoom(resume, target);
       },
+      hasInbound: (node) => this.deadLanes.has(node) || this.peers[node]?.host.dataLane(index)?.isQuiet !== true,
       backlogOf: (node) => this.dataLane(node)?.backlog,
     };
   }
@@ -280,12 +281,6 @@ export class SimHost implements Host {
     }
     if (this.peers[lane.from.index]?.host !== lane.from) return false;
     return lane.kind === REPLY || legacy === undefined;
-  }
-
-  /** Whether no frames from this node are in flight and no frames from dead nodes are waiting here. */
-  get isQuiet(): boolean {
-    if (this.deadLanes.size > 0 || [...this.waiting.values()].some((lane) => !lane.isQuiet)) return false;
-    return this.peers.every((peer) => peer?.lanes.every((lane) => lane.isQuiet) ?? true);
   }
 
   /** Marks the node as crashed. Other nodes are notified later. */
