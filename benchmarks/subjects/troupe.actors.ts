@@ -217,7 +217,7 @@ export const Hose = defineActor(import.meta, 'Hose', {
   on: {
     more({ counter }, _: void, ctx) {
       for (let i = 0; i < SLICE; i++) counter.tell.message(small(i));
-      (ctx.self as Ref<HoseProtocol>).tell.more();
+      if (!ctx.isStopping) (ctx.self as Ref<HoseProtocol>).tell.more();
     },
   },
 });

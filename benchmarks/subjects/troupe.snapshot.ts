@@ -132,7 +132,7 @@ async function underLoad(): Promise<Bench> {
       };
       return { sent, handled: tokens(taken!), milliseconds: performance.now() - started, figures };
     },
-    close: () => system[Symbol.asyncDispose](),
+    close: () => system.close({ discard: true }),
   };
 }
 
@@ -163,7 +163,7 @@ async function besideMany(): Promise<Bench> {
       const handled = taken!.actors.filter(({ definition }) => definition.endsWith('#SnapshotPlayer')).length;
       return { sent: MANY_ACTORS, handled, milliseconds: performance.now() - started, figures };
     },
-    close: () => system[Symbol.asyncDispose](),
+    close: () => system.close({ discard: true }),
   };
 }
 
@@ -196,7 +196,7 @@ async function besideLarge(): Promise<Bench> {
       const handled = (await taking).actors.filter(({ name }) => name === 'large').length;
       return { sent, handled, milliseconds: performance.now() - started, figures };
     },
-    close: () => system[Symbol.asyncDispose](),
+    close: () => system.close({ discard: true }),
   };
 }
 
@@ -219,7 +219,7 @@ async function inActors(all: Rows[]): Promise<Saver> {
         },
       };
     },
-    close: () => system[Symbol.asyncDispose](),
+    close: () => system.close({ discard: true }),
   };
 }
 
@@ -249,6 +249,6 @@ async function sized(name: string, nodes: number, actors: number, messages: numb
       };
       return { sent, handled, milliseconds, figures };
     },
-    close: () => system[Symbol.asyncDispose](),
+    close: () => system.close({ discard: true }),
   };
 }

@@ -43,13 +43,16 @@ onEveryHost('an orderly stop', {}, (stage) => {
     const quick = await spawn(counter(), { shutdown: 500 });
     quick.tell.work(600_000);
     for (let n = 0; n < 3; n++) quick.tell.work(0);
-    await expect(stage.system.stop(quick)).rejects.toMatchObject({ code: DISCARDED, data: { count: 4 } });
+    await expect(stage.system.stop(quick)).rejects.toMatchObject({
+      code: DISCARDED,
+      data: { count: 4, actors: [`${quick}`] },
+    });
     await expect(quick.ask.work(0)).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });
   });
 });
 
 describe.each(['inline', 2] as const)('disposing a system with nodes: %s', (nodes) => {
-  const create = () => createSystem({ nodes, logger: SILENT, handleSigterm: false });
+  const create = (drainTimeout = 60_000) => createSystem({ nodes, logger: SILENT, handleSigterm: false, drainTimeout });
   const options = { shutdown: 60_000 };
 
   it('handles earlier tells, and what they pass on to actors that stop later', async () => {
@@ -65,16 +68,18 @@ describe.each(['inline', 2] as const)('disposing a system with nodes: %s', (node
     expect(done[0]).toBe(200);
   });
 
-  it('does not wait for an endless exchange of messages', async () => {
-    const system = await create();
+  it('names the actors of an endless exchange, and the remedies', async () => {
+    const system = await create(100);
     const [ping, pong] = [await system.spawn(Rally, undefined, options), await system.spawn(Rally, undefined, options)];
     for (let ball = 0; ball < 10; ball++) ping.tell.hit(pong);
-    await expect(system[Symbol.asyncDispose]()).resolves.toBeUndefined();
+    const { code, message } = await system.close().catch((error) => error);
+    expect(code).toBe(DISCARDED);
+    expect(message).toMatch(/tells to .*Rally#.* were not handled.*drainTimeout.*ctx\.isStopping.*discard: true/);
   });
 
   it('rejects if earlier tells are discarded, and has stopped all the same', async () => {
-    const system = await create();
-    const clerk = await system.spawn(Clerk, counter(), { shutdown: 500 });
+    const system = await create(100);
+    const clerk = await system.spawn(Clerk, counter());
     for (let n = 0; n < 3; n++) clerk.tell.work(600_000);
     await expect(system[Symbol.asyncDispose]()).rejects.toMatchObject({ code: DISCARDED, data: { count: 3 } });
     expect((await system.whenEnded).kind).toBe('shutdown');
@@ -119,23 +124,23 @@ describe('in virtual time', () => {
     expect(shared[0]).toBe(11);
   });
 
-  it('interrupts a loop that watches its signal after the shutdown time, without an error', async () => {
+  it('interrupts a loop that watches its signal after the shutdown time, and reports it', async () => {
     await using system = testSystem();
     const hooks = counter();
     const ref = await waiter(system, hooks);
     ref.tell.poll();
-    const stopped = system.stop(ref);
+    const stopped = system.stop(ref).catch(({ code }) => code);
     await system.advance(5_000);
-    await stopped;
-    expect(hooks[0]).toBe(1);
+    expect([await stopped, hooks[0]]).toEqual([DISCARDED, 1]);
   });
 
-  it('counts a tell whose handler sleeps beyond the shutdown time, and does not wait for it', async () => {
+  it('counts a tell whose handler sleeps beyond the shutdown time', async () => {
     await using system = testSystem();
     const ref = await waiter(system);
     ref.tell.sleep(60_000);
-    await system.settle();
-    await expect(system.stop(ref)).rejects.toMatchObject({ code: DISCARDED, data: { count: 1 } });
+    const stopped = system.stop(ref).catch((error) => error);
+    await system.advance(5_000);
+    expect(await stopped).toMatchObject({ code: DISCARDED, data: { count: 1 } });
   });
 
   it('counts a tell whose handler is revoked', async () => {
@@ -151,7 +156,7 @@ describe('in virtual time', () => {
     for (let n = 0; n < 5; n++) ref.tell.sleep(2_000);
     const stopped = system.stop(ref).catch(({ data }) => data);
     await system.advance(5_000);
-    expect([await stopped, hooks[0]]).toEqual([{ count: 3 }, 1]);
+    expect([await stopped, hooks[0]]).toMatchObject([{ count: 3 }, 1]);
   });
 
   it('waits for the work of ctx.later that an earlier tell has begun', async () => {
@@ -169,8 +174,10 @@ describe('in virtual time', () => {
     await using system = testSystem();
     const ref = await waiter(system);
     ref.tell.putAside();
-    const asked = ref.ask.putAside().catch(({ code }) => code);
-    await expect(system.stop(ref)).rejects.toMatchObject({ code: DISCARDED, data: { count: 1 } });
+    const asked = ref.ask.putAside(undefined, { timeout: 60_000 }).catch(({ code }) => code);
+    const stopped = system.stop(ref).catch((error) => error);
+    await system.advance(5_000);
+    expect(await stopped).toMatchObject({ code: DISCARDED, data: { count: 1 } });
     expect(await asked).toBe('TROUPE_DEAD_REF');
   });
 
@@ -188,6 +195,17 @@ describe('in virtual time', () => {
     target.tell.askToStop(stopper);
     await system.settle();
     expect(hooks[0]).toBe(1);
+  });
+
+  it('lets the work of ctx.later finish before an actor follows a linked one', async () => {
+    await using system = testSystem();
+    const shared = counter();
+    const [follower, other] = [await waiter(system, shared), await waiter(system)];
+    await follower.ask.link(other);
+    follower.tell.save(1_000);
+    await system.stop(other);
+    await system.advance(1_000);
+    expect(shared[0]).toBe(11);
   });
 
   it('lets an actor handle earlier messages before it follows a linked actor', async () => {

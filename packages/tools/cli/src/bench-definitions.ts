@@ -31,8 +31,8 @@ export const Relay = defineActor(import.meta, 'Relay', {
     connect(state, next: Ref<RelayProtocol>) {
       state.next = next;
     },
-    pass(state) {
-      state.next?.tell.pass();
+    pass(state, _none: undefined, ctx) {
+      if (!ctx.isStopping) state.next?.tell.pass();
     },
   },
 });

@@ -49,7 +49,7 @@ it("an ask from an abort listener does not inherit the deadline of the handler's
   const asker = await system.spawn(Asker, await system.spawn(Noter));
   asker.ask.listen(undefined, { timeout: 100 }).catch(() => {});
   await system.advance(10);
-  await system.stop(asker);
+  await system.stop(asker, { discard: true });
   await system.advance(1);
   expect(timeLeft.get('of the listener')).toBe(500);
 });

@@ -84,6 +84,13 @@ export class Stop {
   get isClosed(): boolean {
     return this.unread?.size === 0;
   }
+
+  /** Whether a message that arrives now was certainly sent after the stop began. */
+  isLater(sender: Origin): boolean {
+    if (sender === undefined) return this.isClosed;
+    const node = typeof sender === 'number' ? nodeOf(sender) : (sender as { readonly node?: number }).node;
+    return node === undefined || !this.unread?.has(node);
+  }
 }
 
 export class Stops implements KernelListener {
@@ -194,7 +201,7 @@ export class Stops implements KernelListener {
     for (const stop of this.of(cell.serial)) {
       // A tree on several nodes cannot tell its own tells from those of others. Rejecting one would lose it in silence.
       const mayBeOwn = stop.nodes.size > 1 && (kind & ASK) === 0;
-      if (stop.scope === 'tree' && stop.isClosed && !mayBeOwn && !this.isFromInside(stop, sender)) return true;
+      if (stop.scope === 'tree' && !mayBeOwn && stop.isLater(sender) && !this.isFromInside(stop, sender)) return true;
       stop.active.add(cell);
       if (++stop.received % TIMELESS_MAX !== 0 || stop.scope === 'idle') continue;
       if (stop.countedAt === timers.now()) {
@@ -273,7 +280,7 @@ export class Stops implements KernelListener {
     // A new actor whose parent is on another node joins the tree only in the next round.
     if (origin instanceof Cell)
       return this.of(origin.serial).includes(stop) || (stop.nodes.size > 1 && origin.serial > stop.lastSerial);
-    if (typeof origin !== 'object') return origin !== undefined && stop.nodes.has(Math.floor(origin / 2 ** 32));
+    if (typeof origin !== 'object') return origin !== undefined && stop.nodes.has(nodeOf(origin));
     const { local, chain, node } = origin as AskRequest & { readonly node: number };
     if (local === undefined)
       return stop.nodes.has(node) || chain.some(([at, id]) => at === index && this.of(id).includes(stop));
@@ -281,4 +288,5 @@ export class Stops implements KernelListener {
   }
 }
 
+const nodeOf = (address: number): number => Math.floor(address / 2 ** 32);
 const senderOf = (origin: Origin): Origin => (origin instanceof Held ? origin.origin : origin);

@@ -19,6 +19,7 @@ import { MessageQueue } from '../mailbox/message-queue.ts';
 import { Receptionist } from '../naming/receptionist.ts';
 import type { Channel } from '../nodes/control.ts';
 import type { ControlMessage } from '../nodes/control-messages.ts';
+import { LaneBarriers } from '../nodes/lane-barriers.ts';
 import { FrameType, ID_MAX, MAIN_NODE } from '../nodes/wire.ts';
 import type { ActorRef } from '../send/ref.ts';
 import type { Parent } from '../supervision/family.ts';
@@ -412,7 +413,11 @@ export class Restoring {
       const { request, ...order } = message.message as ControlMessage & { readonly request?: number };
       if (request === undefined) return departures.control(node, order as ControlMessage);
       // The reply is not needed, but slow operations such as a stop are accepted only as requests.
-      control.call(node, order as ControlMessage).catch(() => {});
+      const reply =
+        order.op === 'stop'
+          ? this.kernel.use(LaneBarriers).call(node, order)
+          : control.call(node, order as ControlMessage);
+      reply.catch(() => {});
       return;
     }
     const { to: address, kind, payload, sender: by, wants } = message;

@@ -406,13 +406,13 @@ describe('stopping', () => {
     ).toEqual(['a stops: shutdown']);
   });
 
-  it('a child whose handler exceeds the shutdown time kills it, and notifies its monitors', async () => {
+  it('a child whose handler exceeds the shutdown time twice kills it, and notifies its monitors', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 300 } });
     tree.top.tell.watch(tree.worker('a'));
     tree.worker('a').tell.hang();
     await tree.system.settle();
     const stopping = tree.system.stop(tree.worker('a')).catch(({ code }) => code);
-    await tree.system.advance(299);
+    await tree.system.advance(599);
     expect(journal).toEqual([]);
     await tree.system.advance(1);
     expect(await stopping).toBe('TROUPE_MESSAGES_DISCARDED');
@@ -496,7 +496,7 @@ describe('stopping', () => {
     expect(isStopped).toBe(true);
   });
 
-  it('a supervisor takes at most the sum of its children’s shutdown times', async () => {
+  it('a supervisor takes at most its own shutdown time and the sum of its children’s', async () => {
     await using tree = await family(OneForOne, { a: { shutdown: 100 }, b: { shutdown: 200 }, c: { shutdown: 'kill' } });
     for (const id of ['a', 'b', 'c']) tree.worker(id).tell.hang();
     await tree.system.settle();
@@ -507,8 +507,8 @@ describe('stopping', () => {
       return data;
     });
     await tree.system.advance(10_000);
-    expect(await stopping).toEqual({ count: 2 });
-    expect(end - start).toBe(300);
+    expect(await stopping).toEqual({ count: 2, actors: ['b', 'a'].map((id) => `${tree.worker(id)}`) });
+    expect(end - start).toBe(5_300);
   });
 });
 
@@ -520,7 +520,7 @@ describe('draining the system', () => {
     tidying.set('tidy', new Promise(() => {}));
     const start = system.now;
     await system.drain(100);
-    expect(system.now - start).toBe(100);
+    expect(system.now - start).toBe(200);
     expect(await system.whenEnded).toEqual({ kind: 'shutdown' });
     expect(journal.filter((line) => line.includes('stops'))).toEqual(['tidy stops: shutdown']);
     await expect(tidy.ask.serve()).rejects.toMatchObject({ code: 'TROUPE_DEAD_REF' });

@@ -79,7 +79,8 @@ describe('a system under virtual time', () => {
     await probe.expectNone({ within: Number.POSITIVE_INFINITY });
     expect(system.now - start).toBe(500);
     alarm.tell.stuck();
-    await system.drain(Number.POSITIVE_INFINITY);
+    await system.settle();
+    await system.close({ discard: true });
     expect(system.now - start).toBe(5_500);
   });
 
@@ -172,7 +173,7 @@ describe('a system under virtual time', () => {
     const forever = await system.spawn(Forever);
     forever.tell.again();
     await expect(system.settle()).rejects.toMatchObject({ code: 'TROUPE_TEST_RESTLESS' });
-    await forever[Symbol.asyncDispose]();
+    await expect(system.stop(forever)).rejects.toMatchObject({ code: 'TROUPE_MESSAGES_DISCARDED' });
     await system[Symbol.asyncDispose]();
   });
 
