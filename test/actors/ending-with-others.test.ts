@@ -1,13 +1,14 @@
 /** How the end of actors meets streams, start hooks, services, tasks, snapshots and other threads. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createSystem, defineActor, type Ref } from 'troupe';
+import { createSystem, defineActor } from 'troupe';
 import * as raft from 'troupe/raft';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { delays, simulateActors } from '../simulate.ts';
 import { until } from '../until.ts';
 import { Clerk, counter } from './fixtures/clerk.ts';
+import { Hog } from './fixtures/hog.ts';
 import { Ledger, Part } from './fixtures/programs.ts';
 import { SILENT } from './hosts.ts';
 
@@ -69,7 +70,7 @@ it('a drain lists the start hooks that it has interrupted, and is complete', asy
   await system.spawn(Part, { words, start: 'connect' });
   const loop = await system.spawn(Part, { words, start: 'loop' });
   expect(await system.drain()).toMatchObject({ isComplete: true, interrupted: [`${loop}`] });
-  expect(system.logs.filter(({ level }) => level === 'warn')).toMatchObject([{ fields: { actor: `${loop}` } }]);
+  expect(system.logs.filter(({ text }) => text?.includes('start hook'))).toMatchObject([{ level: 'warn', fields: { actor: `${loop}` } }]);
 });
 
 it('close with discard ends the wait of a disposal, without an error', async () => {
@@ -136,28 +137,15 @@ describe('removeNode', () => {
 
 it('a snapshot during a stop shows the tree as stopping, and the stop loses nothing', () =>
   simulate(async (system, world) => {
-    const done = counter();
-    const clerk = await system.spawn(Clerk, done, { node: 'n1' });
+    const clerk = await system.spawn(Clerk, new Int32Array(1), { node: 'n1' });
     await clerk.ask.hire('n2');
     for (let count = 0; count < 10; count++) clerk.tell.delegate(50);
     const stopped = system.stop(clerk);
     await world.sleep(100);
     const { suspended } = await system.snapshot();
     await stopped;
-    expect([suspended.map(({ why }) => why), done[0]]).toEqual([['it stops', 'it stops'], 10]);
+    expect([suspended.map(({ why }) => why), system.deadLetters.list()]).toEqual([['it stops', 'it stops'], []]);
   }));
-
-export const Hog = defineActor(import.meta, 'Hog', {
-  init: () => ({}),
-  on: {
-    /** Sends tells, and then blocks its thread until the gate opens. */
-    block(_state, { gate, to, tells }: { gate: Int32Array; to: Ref<{ put(text: string): void }>; tells: number }) {
-      for (let count = 0; count < tells; count++) to.tell.put('x'.repeat(100));
-      Atomics.store(gate, 0, 1);
-      Atomics.wait(gate, 0, 1);
-    },
-  },
-});
 
 it('a stop waits for a blocked thread only if that thread keeps tells back', async () => {
   const nodes = ['n1', 'n2'].map((name) => ({ name, hangTimeout: false as const }));

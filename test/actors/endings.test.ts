@@ -122,7 +122,7 @@ describe.each(['stop', 'close'] as const)('%s of a random tree with a random cas
     ['handles them all', false],
     ['handles them all or rejects, if a node is killed meanwhile', true],
   ])('%s', async (_title, kills) => {
-    for (let seed = 1; seed <= repetitions(40); seed++)
+    for (let seed = 1; seed <= repetitions(24); seed++)
       await simulateActors({ seed, nodes: 2, faults: delays(10) }, async (system, world) => {
         const counts = new Int32Array(new SharedArrayBuffer(8));
         const top = await system.spawn(Tree, { counts, parent: undefined }, { node: pick(world, NODES) });

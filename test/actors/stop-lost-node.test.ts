@@ -4,6 +4,7 @@ import { createSystem, defineActor, type Ref, type RefOf, type System } from 'tr
 import { describe, expect, it } from 'vitest';
 import { delays, simulateActors } from '../simulate.ts';
 import { Clerk, counter } from './fixtures/clerk.ts';
+import { Ledger, Part } from './fixtures/programs.ts';
 import { SILENT } from './hosts.ts';
 
 const DISCARDED = 'TROUPE_MESSAGES_DISCARDED';
@@ -57,6 +58,20 @@ describe.each([
   });
 });
 
+it('a stop rejects if the node of a grandchild exits before the stop has found it', () =>
+  simulateActors({ nodes: 2, faults: delays(0) }, async (system, world) => {
+    const { words } = new Ledger();
+    const top = await system.spawn(Part, { words }, { node: 'n1' });
+    const child = (await top.ask.spawn([{ words }, { node: 'main' }])) as RefOf<typeof Part>;
+    const grandchild = (await child.ask.spawn([{ words }, { node: 'n2', restart: 'temporary' }])) as typeof child;
+    grandchild.tell.slow(1_000);
+    await world.sleep(10);
+    world.pause('n1', 200);
+    const stopped = system.stop(top).catch((error) => error);
+    await system.kill('n2');
+    expect(await stopped).toMatchObject({ code: DISCARDED, data: { node: 'n2' } });
+  }));
+
 it('a parent passes on the error of a stop that lost its child, and keeps its state', () =>
   simulateActors({ nodes: 1, faults: delays(5) }, async (system) => {
     const timer = await system.spawn(Clerk, counter(), { node: 'main' });
@@ -68,7 +83,7 @@ it('a parent passes on the error of a stop that lost its child, and keeps its st
     expect([await dismissed, await manager.ask.hasHired()]).toEqual([DISCARDED, true]);
   }));
 
-it.each(['main', 'n2'])('a stop from %s resolves if the node exits without any messages', async (node) => {
+it.each(['main', 'n2'])('a stop from %s rejects if the node exits during the stopped hook', async (node) => {
   await simulateActors({ nodes: 2, faults: delays(5) }, async (system) => {
     const timer = await system.spawn(Clerk, counter(), { node: 'main' });
     const manager = await system.spawn(Manager, counter(), { node });
@@ -76,7 +91,7 @@ it.each(['main', 'n2'])('a stop from %s resolves if the node exits without any m
     const stopped = outcome(manager.ask.stop(slow));
     await timer.ask.work(100);
     await system.kill('n1');
-    expect(await stopped).toBe('resolved');
+    expect(await stopped).toBe(DISCARDED);
   });
 });
 

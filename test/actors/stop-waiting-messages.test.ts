@@ -5,7 +5,7 @@ import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { delays, simulateActors } from '../simulate.ts';
 import { Clerk, counter } from './fixtures/clerk.ts';
-import { discard, SILENT } from './hosts.ts';
+import { SILENT } from './hosts.ts';
 
 const DISCARDED = 'TROUPE_MESSAGES_DISCARDED';
 
@@ -117,7 +117,7 @@ describe('on a node with redelivery', () => {
     for (let n = 0; n < 200; n++) stuck.tell.work({ text: `${n}`.padEnd(30_000) } as never);
     for (let n = 0; n < 5; n++) clerk.tell.work(0);
     await system.stop(clerk);
-    await discard(system, stuck);
+    await system.stop(stuck);
     expect(done[0]).toBe(5);
   });
 });

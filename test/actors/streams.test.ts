@@ -356,9 +356,9 @@ onEveryHost('streams', {}, (stage) => {
       const reader = await stage.system.spawn(Worker, stage.journal, { node: stage.here, ...BRIEF });
       reader.tell.readUntilStopped(busy);
       await stage.lines(2);
-      await stage.system.stop(reader);
+      await discard(stage.system, reader);
       expect(await stage.lines(3)).toEqual(['begun', 'reads', 'TROUPE_STOPPED']);
-      await stage.system.stop(busy);
+      await discard(stage.system, busy);
       await stage.lines(4);
     });
 
