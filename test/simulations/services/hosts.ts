@@ -67,7 +67,7 @@ export async function hostEpisode(run: Run): Promise<void> {
     if (stage === 'user code') host.runsUserCode(ref);
     clientHost(ctx).onEnd(() => stopped.push(stage));
   }
-  await expectAfter(() => system[Symbol.asyncDispose](), { shutdown: ['stopping'], end: [''] });
+  await expectAfter(() => system[Symbol.asyncDispose](), { shutdown: ['draining', 'stopping'], end: [''] });
   run.expect('the end of a system', [stopped, await sleeping], [stages, 'TROUPE_STOPPED']);
   takeLogs(run, /node exited/);
 }

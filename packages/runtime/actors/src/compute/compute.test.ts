@@ -8,6 +8,8 @@ const double = defineTask(import.meta, 'double', async (n: number) => n * 2);
 const zeros = defineTask(import.meta, 'zeros', (length: number) => new Uint8Array(length));
 const none = defineTask(import.meta, 'none', () => 'nothing needed');
 
+const nap = defineTask(import.meta, 'nap', async () => await new Promise((resolve) => setImmediate(resolve, 'awake')));
+
 const Doubler = defineActor(import.meta, 'Doubler', {
   init: () => ({}),
   on: {
@@ -22,6 +24,14 @@ describe('tasks on a host without a pool', () => {
     const answer = doubler.ask.double(21);
     await system.settle();
     expect(await answer).toBe(42);
+  });
+
+  it('are waited for by a disposal', async () => {
+    const system = testSystem();
+    let result: unknown;
+    void system.compute(nap).then((value) => (result = value));
+    await system.close();
+    expect(result).toBe('awake');
   });
 
   it('can return large byte arrays without each byte being inspected', async () => {

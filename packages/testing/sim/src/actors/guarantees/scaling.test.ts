@@ -27,6 +27,11 @@ const accountedFor =
     return (extra >= 0 && extra <= extraMax) || `${journal.sent} sent, ${journal.taken} handled, ${dead} dead letters`;
   };
 
+/** A stop rejects if a node of its actors exits meanwhile. */
+function unlessCrashed(error: { readonly code?: string; readonly data?: { readonly node?: string } }): void {
+  if (error.code !== 'TROUPE_MESSAGES_DISCARDED' || error.data?.node === undefined) throw error;
+}
+
 /** Each round adds a node with a sink and a source, and removes a node while all sources keep sending. */
 const scaling = defineActorSimulation<Observed>({
   name: 'scaling',
@@ -50,10 +55,10 @@ const scaling = defineActorSimulation<Observed>({
       for (const node of ['main', added]) sources.push(await spawnOn(system, node, Source, sinks));
       await world.sleep(world.choose('load', 60));
       [removed] = workers.splice(world.choose('node to remove', workers.length), 1);
-      await system.removeNode(removed as string);
+      await system.removeNode(removed as string).catch(unlessCrashed);
       if (system.nodes.includes(removed as string)) throw new Error(`${removed} is still listed.`);
     }
-    for (const source of sources) await system.stop(source);
+    for (const source of sources) await system.stop(source).catch(unlessCrashed);
     for (const node of workers) await system.whenUp(node);
     await world.sleep(600);
     world.observed.isDone = true;
