@@ -70,7 +70,9 @@ it('a drain lists the start hooks that it has interrupted, and is complete', asy
   await system.spawn(Part, { words, start: 'connect' });
   const loop = await system.spawn(Part, { words, start: 'loop' });
   expect(await system.drain()).toMatchObject({ isComplete: true, interrupted: [`${loop}`] });
-  expect(system.logs.filter(({ text }) => text?.includes('start hook'))).toMatchObject([{ level: 'warn', fields: { actor: `${loop}` } }]);
+  expect(system.logs.filter(({ text }) => text?.includes('start hook'))).toMatchObject([
+    { level: 'warn', fields: { actor: `${loop}` } },
+  ]);
 });
 
 it('close with discard ends the wait of a disposal, without an error', async () => {

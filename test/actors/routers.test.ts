@@ -44,7 +44,7 @@ onEveryHost('routers', {}, (stage) => {
       const router = stage.system.router(all, 'smallest-mailbox');
       const long = router.ask.slowly(60_000).catch(() => {});
       for (let n = 0; n < 6; n++) expect(await router.ask.id()).toBe('m1');
-      for (const member of all) await stage.system.stop(member);
+      for (const member of all) await stage.system.stop(member, { discard: true });
       await long;
     });
 

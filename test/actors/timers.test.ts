@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Timekeeper } from './fixtures/timekeeper.ts';
-import { discard, onEveryHost } from './hosts.ts';
+import { BRIEF, discard, onEveryHost } from './hosts.ts';
 
 onEveryHost('timers', {}, (stage) => {
   const spawn = () => stage.system.spawn(Timekeeper, stage.journal, { node: stage.there });
@@ -58,7 +58,11 @@ onEveryHost('timers', {}, (stage) => {
 
   it('that repeat never overfill a mailbox: the excess becomes dead letters', async () => {
     const capacity = 10;
-    const keeper = await stage.system.spawn(Timekeeper, stage.journal, { node: stage.there, mailbox: { capacity } });
+    const keeper = await stage.system.spawn(Timekeeper, stage.journal, {
+      node: stage.there,
+      mailbox: { capacity },
+      ...BRIEF,
+    });
     const before = stage.count('deadLetters');
     keeper.tell.beatWhileBusy(1);
     await stage.until(() => stage.count('deadLetters') > before);

@@ -97,7 +97,9 @@ export class Stops implements KernelListener {
   private readonly kernel: Kernel;
   private readonly channel: Channel<StopsMessage>;
   private readonly byKey = new Map<string, Stop>();
+  /** A million actors can be part of the system's stop, so those in no other stop are known by their flag alone. */
   private readonly bySerial = new Map<number, readonly Stop[]>();
+  private system: Stop | undefined = undefined;
 
   constructor(kernel: Kernel) {
     this.kernel = kernel;
@@ -116,6 +118,7 @@ export class Stops implements KernelListener {
   open(scope: Scope, key = `${this.kernel.index}/${this.kernel.lifecycle.nextSerial()}`): Stop {
     const stop = this.byKey.getOrInsertComputed(key, () => new Stop(key, scope, this.kernel.lifecycle.lastSerial));
     stop.nodes.add(this.kernel.index);
+    if (key === SYSTEM) this.system = stop;
     return stop;
   }
 
@@ -124,12 +127,13 @@ export class Stops implements KernelListener {
   }
 
   add(stop: Stop, cell: Cell): void {
-    const stops = this.bySerial.get(cell.serial);
-    if (stops?.includes(stop) || cell.cold?.isAbandoned) return;
+    const stops = this.of(cell);
+    if (stops.includes(stop) || cell.cold?.isAbandoned) return;
     // With 'kill', the program has asked to discard the actor's messages.
     if (cell.policy.shutdown !== 'kill') {
-      this.bySerial.set(cell.serial, stops === undefined ? stop.alone : [...stops, stop]);
-      if (stop.key !== SYSTEM) stop.cells.push(cell);
+      if (stop !== this.system || stops.length > 0 || cell.parent === undefined)
+        this.bySerial.set(cell.serial, stops.length === 0 ? stop.alone : [...stops, stop]);
+      if (stop !== this.system) stop.cells.push(cell);
       if (stop.scope === 'idle') cell.flags |= Flag.Awaited;
     }
     // The root's new children are services.
@@ -137,22 +141,22 @@ export class Stops implements KernelListener {
     cell.record();
     cell.flags |= Flag.Ending;
     cell.ctx?.endStopWaits();
-    for (const node of cell.cold?.spawnedOn ?? []) stop.spawnedOn.add(node);
+    if (cell.cold?.spawnedOn !== undefined) for (const node of cell.cold.spawnedOn) stop.spawnedOn.add(node);
   }
 
   /** Called when an actor with `Flag.Ending` spawns a child, here or on another node. */
   onSpawn(parent: Cell, child: Cell | number): void {
-    for (const stop of this.of(parent.serial)) {
+    for (const stop of this.of(parent)) {
       if (typeof child === 'number') stop.nodes.add(child);
       else if (child.type.core === undefined) this.add(stop, child);
     }
   }
 
   /** Called when the turn to stop has come for an actor. */
-  onTurn({ serial }: Cell, isShuttingDown: boolean): void {
-    for (const stop of this.of(serial)) {
+  onTurn(cell: Cell, isShuttingDown: boolean): void {
+    for (const stop of this.of(cell)) {
       stop.isStopping = true;
-      if (!isShuttingDown) stop.stopped.add(serial);
+      if (!isShuttingDown) stop.stopped.add(cell.serial);
     }
   }
 
@@ -160,18 +164,17 @@ export class Stops implements KernelListener {
   onEnding(cell: Cell): void {
     this.lose(cell, interruptedTells(cell));
     const isCutOff = (cell.flags & Flag.Suspended) !== 0 && isInStartHook(cell) && !cell.cold?.isAbandoned;
-    if (isCutOff && this.of(cell.serial).some(({ scope }) => scope === 'all'))
-      this.kernel.use(Shutdown).noteInterrupted(cell);
+    if (isCutOff && this.of(cell).some(({ scope }) => scope === 'all')) this.kernel.use(Shutdown).noteInterrupted(cell);
   }
 
   /** Records the loss of tells that an actor with `Flag.Ending` had accepted. */
   lose(cell: Cell, count: number): void {
-    if (count > 0 && !cell.cold?.isAbandoned) for (const { lost } of this.of(cell.serial)) lost.add(count, [cell]);
+    if (count > 0 && !cell.cold?.isAbandoned) for (const { lost } of this.of(cell)) lost.add(count, [cell]);
   }
 
   /** Called before the `stopped` hook of an actor with `Flag.Ending`. */
   onHook(cell: Cell): void {
-    for (const { key, nodes, hooks } of this.of(cell.serial)) {
+    for (const { key, nodes, hooks } of this.of(cell)) {
       hooks.add(cell);
       for (const node of this.othersUp(nodes)) this.channel.send(node, { op: 'stop-hook', key, id: cell.serial });
     }
@@ -180,7 +183,7 @@ export class Stops implements KernelListener {
   /** Records a tell to an actor that has stopped. It is a loss if a hook has sent it, or if the wait was cut short. */
   onTooLate(serial: number, target: ActorRef, origin: Origin): void {
     const sender = senderOf(origin);
-    for (const stop of this.of(serial)) {
+    for (const stop of target.cell === undefined ? this.ofId(serial) : this.of(target.cell)) {
       const isOwn = this.isFromInside(stop, sender);
       const isOwed = stop.hasTimedOut && (isOwn || !stop.isClosed);
       if (isOwed || (stop.isStopping && stop.hooks.has(sender))) stop.lost.add(1, [target]);
@@ -198,7 +201,7 @@ export class Stops implements KernelListener {
     const { running, current, timers } = this.kernel;
     // Publishers and work that a handler has left running are not named as senders.
     const sender = senderOf(origin) ?? running ?? current.run()?.of.cell;
-    for (const stop of this.of(cell.serial)) {
+    for (const stop of this.of(cell)) {
       // A tree on several nodes cannot tell its own tells from those of others. Rejecting one would lose it in silence.
       const mayBeOwn = stop.nodes.size > 1 && (kind & ASK) === 0;
       if (stop.scope === 'tree' && !mayBeOwn && stop.isLater(sender) && !this.isFromInside(stop, sender)) return true;
@@ -216,7 +219,7 @@ export class Stops implements KernelListener {
   /** Resolves when the other nodes of the actors' stops have read what this node has sent. */
   async flushFor(cells: readonly Cell[]): Promise<void> {
     const { kernel } = this;
-    const stops = new Set(cells.flatMap(({ serial }) => this.of(serial)));
+    const stops = new Set(cells.flatMap((cell) => this.of(cell)));
     const nodes = new Set(stops.values().flatMap((stop) => stop.nodes));
     await kernel.use(LaneBarriers).flush(nodes, Math.min(FLUSH_MAX, kernel.endsBy - kernel.timers.now()));
   }
@@ -241,10 +244,12 @@ export class Stops implements KernelListener {
     if (stop === undefined) return NO_LOSS;
     this.byKey.delete(key);
     for (const cell of stop.cells) {
-      const others = this.of(cell.serial).filter((other) => other !== stop);
+      const others = this.of(cell).filter((other) => other !== stop);
       if (others.length === 0) this.bySerial.delete(cell.serial);
       else this.bySerial.set(cell.serial, others);
       if (!others.some(({ scope }) => scope === 'idle')) cell.flags &= ~Flag.Awaited;
+      // Otherwise the system's stop would take it for one of its own.
+      if (others.length === 0 && (cell.flags & Flag.Stopped) !== 0) cell.flags &= ~Flag.Ending;
     }
     const { lost, late, node, nodes, spawnedOn } = stop;
     if (late.count > 0)
@@ -266,8 +271,19 @@ export class Stops implements KernelListener {
     }
   }
 
-  private of(serial: number): readonly Stop[] {
-    return this.bySerial.get(serial) ?? NONE;
+  /** A tell from another node may still arrive for the actor's id. */
+  onActorStopped(cell: Cell): void {
+    if (this.system !== undefined && cell.ref.id !== 0) this.bySerial.set(cell.serial, this.of(cell));
+  }
+
+  private of({ serial, flags, policy }: Cell): readonly Stop[] {
+    const isInSystem = (flags & Flag.Ending) !== 0 && policy.shutdown !== 'kill';
+    return this.bySerial.get(serial) ?? (isInSystem ? this.system?.alone : undefined) ?? NONE;
+  }
+
+  private ofId(id: number): readonly Stop[] {
+    const cell = this.kernel.exported(id);
+    return cell === undefined ? (this.bySerial.get(id) ?? NONE) : this.of(cell);
   }
 
   private othersUp(nodes: Iterable<number>): number[] {
@@ -279,11 +295,11 @@ export class Stops implements KernelListener {
     const { index, current } = this.kernel;
     // A new actor whose parent is on another node joins the tree only in the next round.
     if (origin instanceof Cell)
-      return this.of(origin.serial).includes(stop) || (stop.nodes.size > 1 && origin.serial > stop.lastSerial);
+      return this.of(origin).includes(stop) || (stop.nodes.size > 1 && origin.serial > stop.lastSerial);
     if (typeof origin !== 'object') return origin !== undefined && stop.nodes.has(nodeOf(origin));
     const { local, chain, node } = origin as AskRequest & { readonly node: number };
     if (local === undefined)
-      return stop.nodes.has(node) || chain.some(([at, id]) => at === index && this.of(id).includes(stop));
+      return stop.nodes.has(node) || chain.some(([at, id]) => at === index && this.ofId(id).includes(stop));
     return this.isFromInside(stop, local.caller ?? current.run()?.of.cell) || this.isFromInside(stop, local.parent);
   }
 }
