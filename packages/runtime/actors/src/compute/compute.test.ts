@@ -8,7 +8,8 @@ const double = defineTask(import.meta, 'double', async (n: number) => n * 2);
 const zeros = defineTask(import.meta, 'zeros', (length: number) => new Uint8Array(length));
 const none = defineTask(import.meta, 'none', () => 'nothing needed');
 
-const nap = defineTask(import.meta, 'nap', async () => await new Promise((resolve) => setImmediate(resolve, 'awake')));
+const alarm = Promise.withResolvers<string>();
+const nap = defineTask(import.meta, 'nap', () => alarm.promise);
 
 const Doubler = defineActor(import.meta, 'Doubler', {
   init: () => ({}),
@@ -30,6 +31,7 @@ describe('tasks on a host without a pool', () => {
     const system = testSystem();
     let result: unknown;
     void system.compute(nap).then((value) => (result = value));
+    system.kernel.timers.after(2_000, () => alarm.resolve('awake'));
     await system.close();
     expect(result).toBe('awake');
   });
