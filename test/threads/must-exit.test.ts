@@ -31,10 +31,11 @@ describe.concurrent('a process', { timeout: 30_000 }, () => {
     expect(await run('watching')).toMatchObject({ exit: 0, stdout: 'saved\nerror\n' });
   });
 
-  it.skipIf(process.platform === 'win32').each(['busy', 'blocked'])(
-    'that is %s saves and exits on SIGTERM',
-    async (scenario) => {
-      expect(await run(scenario)).toMatchObject({ exit: 'SIGTERM', stdout: 'saved\n' });
-    },
-  );
+  // Both lose a tell, but a blocked main thread cannot set the exit code.
+  it.skipIf(process.platform === 'win32').each([
+    ['busy', 1],
+    ['blocked', 'SIGTERM'],
+  ])('that is %s saves and exits on SIGTERM', async (scenario, exit) => {
+    expect(await run(scenario)).toMatchObject({ exit, stdout: 'saved\n' });
+  });
 });
