@@ -43,8 +43,9 @@ const Writer = defineActor(import.meta, 'Writer', {
   },
 });
 
-const simulate = (scenario: Parameters<typeof simulateActors>[1]) =>
-  simulateActors({ nodes: 2, faults: delays(3) }, scenario);
+async function simulate(scenario: Parameters<typeof simulateActors>[1]): Promise<void> {
+  await simulateActors({ nodes: 2, faults: delays(3) }, scenario);
+}
 
 describe.each(['stop', 'close', 'drain'] as const)('%s', (way) => {
   it.each(['main', 'n1'])('lets a stream on %s send the items that it has ready', (node) =>
