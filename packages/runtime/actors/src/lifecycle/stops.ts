@@ -220,7 +220,8 @@ export class Stops implements KernelListener {
   async flushFor(cells: readonly Cell[]): Promise<void> {
     const { kernel } = this;
     const stops = new Set(cells.flatMap((cell) => this.of(cell)));
-    const nodes = new Set(stops.values().flatMap((stop) => stop.nodes));
+    // A node that is known to hang is reported, and not waited for again.
+    const nodes = new Set(stops.values().flatMap((stop) => stop.nodes)).difference(kernel.remoteChildren.silent);
     await kernel.use(LaneBarriers).flush(nodes, Math.min(FLUSH_MAX, kernel.endsBy - kernel.timers.now()));
   }
 
