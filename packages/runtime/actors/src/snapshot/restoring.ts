@@ -414,7 +414,7 @@ export class Restoring {
       if (request === undefined) return departures.control(node, order as ControlMessage);
       // The reply is not needed, but slow operations such as a stop are accepted only as requests.
       const reply =
-        'barrier' in order
+        order.op === 'stop'
           ? this.kernel.use(LaneBarriers).call(node, order)
           : control.call(node, order as ControlMessage);
       reply.catch(() => {});
