@@ -18,6 +18,8 @@ import type { Action, Cause, MemberState, Part, Program, Round, Step, Task, Wait
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
+/** A simulation replays a longer history only at multiples of this length, or a polling loop would take quadratic time. */
+const REPLAY_EVERY = 31;
 const ENDLESS = `made more than ${ACTIONS_MAX} calls. Use a timer for endless work`;
 const IMPURE = 'used its context within until, where or same. Take the value before the wait, or pass { timeout }';
 const SKIPPED_TESTS =
@@ -29,7 +31,9 @@ const executions = new WeakMap<Map<number, Task>, Map<Task, Execution>>();
 export function resume(step: Step, task: Task): Wait | HandlerReply {
   const live = executionsOf(step.state);
   let execution = live.get(task);
-  if (execution === undefined || step.out.buggify('protocol: replay a generator'))
+  const { length } = task.history;
+  const mayReplay = length < REPLAY_EVERY || length % REPLAY_EVERY === 0;
+  if (execution === undefined || (mayReplay && step.out.buggify('protocol: replay a generator')))
     live.set(task, (execution = new Execution(step, task)));
   return execution.resume(step);
 }
