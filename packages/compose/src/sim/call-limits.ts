@@ -29,10 +29,14 @@ export class CallLimits {
     this.#clients = clients;
   }
 
-  admits({ member, key, isRead }: LimitedCall): boolean {
+  admits(next: LimitedCall): boolean {
     const since = this.#clock.now - UNANSWERED.recentTicks;
-    const recent = [...this.#unanswered].filter(([call, at]) => call.member === member && at > since);
-    if (recent.length >= Math.max(UNANSWERED.max, this.#clients)) return false;
+    const recent = [...this.#unanswered].filter(([call, at]) => call.member === next.member && at > since);
+    return recent.length < Math.max(UNANSWERED.max, this.#clients) && this.canCheck(next);
+  }
+
+  /** Returns whether the workload's check can afford this call, should its outcome stay unknown. */
+  canCheck({ key, isRead }: LimitedCall): boolean {
     const { isKeyed, unknownMax } = this.#traits;
     const unknown = [...this.#unknown].filter((call) => !isKeyed || call.key === key);
     return isRead || unknown.length < Math.max(unknownMax, this.#clients);

@@ -12,10 +12,12 @@ import type { HandlerReply } from '../core/outcome.ts';
 import { keyOf, type RunningClients } from './clients.ts';
 
 /** A run picks one of these. Those that take the whole time find what a slow timer breaks. */
-const ENDINGS = ['whole', 'answered', 'trial', 'trial', 'trial', 'trial', 'trial', 'trial'] as const;
+const ENDINGS = ['whole', 'answered', ...Array<'trial'>(14).fill('trial')] as const;
 /** A trial begins less than this many ticks after the faults. */
 const TRIAL_DELAY_MAX = 300;
 
+/** All of these calls, including those of a trial. */
+export const AFTER_FAULTS: WeakSet<HandlerRequest> = new WeakSet();
 export const FINALS: WeakSet<HandlerRequest> = new WeakSet();
 export const PROBES: WeakSet<HandlerRequest> = new WeakSet();
 
@@ -51,6 +53,7 @@ export function scheduleFinalCalls(
   const make = (call: FinalCall, marks?: WeakSet<HandlerRequest>, then?: () => void): void => {
     if (marks !== undefined && made.has(call)) return;
     const request = clients.next(call.handler, call.key);
+    AFTER_FAULTS.add(request);
     if (marks?.add(request)) made.add(call);
     const onReply = (reply: HandlerReply): void => {
       unanswered.delete(request);

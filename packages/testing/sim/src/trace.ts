@@ -13,6 +13,8 @@ export interface TracedSend {
   readonly text: string;
   /** Whether the network accepted or dropped the message. */
   readonly fate: 'sent' | 'lost';
+  /** Set if the sender is Byzantine, and no honest node sent the same text first. */
+  readonly isSuspect?: boolean;
 }
 
 /** One field of a node's state, named by a path such as `peers.n2.acked`. */
@@ -64,6 +66,9 @@ export type Draft = { -readonly [K in keyof TracedEvent]: TracedEvent[K] } & { s
 export class Tracer {
   /** Whether to drop events of the kind `other` that show nothing, such as heartbeats. */
   isBrief = false;
+  readonly byzantine = new Set<NodeId>();
+  /** For each text of a message: whether its first sender was Byzantine. */
+  readonly #suspects = new Map<string, boolean>();
   readonly #events: Draft[] = [];
   /** For each node, the last event that recorded its state. */
   readonly #states = new Map<NodeId, Draft>();
@@ -95,7 +100,10 @@ export class Tracer {
   /** @returns the message id. */
   send(to: NodeId, text: string, fate: TracedSend['fate']): number {
     const id = this.#nextMessage++;
-    this.#events.at(-1)?.sent.push({ id, to, text, fate });
+    const event = this.#events.at(-1);
+    const isByzantine = this.byzantine.has(event?.node as NodeId);
+    const isSuspect = this.byzantine.size > 0 && this.#suspects.getOrInsert(text, isByzantine) && isByzantine;
+    event?.sent.push({ id, to, text, fate, ...(isSuspect && { isSuspect }) });
     return id;
   }
 
@@ -105,13 +113,20 @@ export class Tracer {
     for (const [at, send] of sent.entries()) if (send.id === id) sent[at] = { ...send, fate: 'lost' };
   }
 
+  /** Adds to the description of the current entry. */
+  append(text: string): void {
+    const last = this.#events.at(-1);
+    if (last !== undefined) last.text += text;
+  }
+
   tell(text: string): void {
     this.#events.at(-1)?.told.push(text);
   }
 
-  /** Marks a crash or restart on the node's current entry, or on a new entry if the current one is not the node's. */
+  /** Marks a crash or restart on the node's current entry, or on a new entry if that is another node's or has one. */
   life(at: number, node: NodeId, life: NonNullable<TracedEvent['life']>): void {
-    if (this.#events.at(-1)?.node !== node) this.open(at, { node, kind: 'fault', text: life });
+    const current = this.#events.at(-1);
+    if (current?.node !== node || current.life !== undefined) this.open(at, { node, kind: 'fault', text: life });
     const last = this.#events.at(-1);
     if (last !== undefined) last.life = life;
   }

@@ -34,6 +34,8 @@ export interface View<S extends CoreShape, O> {
   readonly nodes: readonly NodeView<S>[];
   /** The observer's accumulated value, or `undefined` if the simulation has no observer. */
   readonly observed: O;
+  /** @internal Only the explorer has it. A property calls it to be reported as not decided. */
+  readonly cannotDecide?: (reason: string) => void;
 }
 
 /** An externally visible event, as reported to an `Observer`. */

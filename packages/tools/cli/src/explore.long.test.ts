@@ -81,6 +81,23 @@ describe('troupe explore', () => {
     expect(code).toBe(0);
   });
 
+  it('takes the bounds from its options, and states them in the verdict', async () => {
+    const path = write(
+      'forgetful.mjs',
+      `export default {
+        name: 'forgetful', nodes: 1, options: () => ({}),
+        core: { name: 'forgetful', init: () => ({}), step(state, event) { state.hasRestarted ||= event.restarted === true; } },
+        always: { 'n2 never restarts': ({ nodes }) => nodes[1]?.state.hasRestarted !== true },
+        exploration: { nodes: 1, requests: (nodes) => nodes.map((node) => ({ node, request: 'go' })) },
+      };`,
+    );
+    expect(await explore(path, '--nodes', '3', '--calls', '2', '--timeouts', '0')).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('holds: in every state with 3 members, 2 calls, no crash and no timeout.'),
+    });
+    expect(await explore(path, '--nodes', '2', '--crashes', '1')).toMatchObject({ code: 1 });
+  });
+
   it('explains an invalid protocol, bug or option and exits with code 2', async () => {
     const wrong: [string[], string][] = [
       [['paxus'], ") or the path of a module, got 'paxus'"],

@@ -58,6 +58,8 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
   #rows: StateRows;
   #views: RowSet;
   readonly #words: StepDescriber<S>;
+  /** The reasons that properties have given for being undecidable. */
+  readonly #undecidable = new Map<string, string>();
   readonly #checked = new CheckedStates();
   readonly #obligations = new Interner<undefined>();
   /** The indexes of the columns after the node columns. */
@@ -118,7 +120,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     this.properties = {
       always: this.#properties(simulation.always),
       finally: this.#properties(simulation.finally),
-      sometimes: this.#properties(simulation.sometimes),
+      sometimes: this.#properties(simulation.sometimes, simulation.seededOnly),
       eventually: this.#properties(simulation.eventually),
     };
   }
@@ -176,6 +178,7 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
 
   undecided(kind: keyof SpaceProperties, property: string): string | undefined {
     const { timeouts, local, clock } = this.#exploration;
+    if (this.#undecidable.has(property)) return this.#undecidable.get(property);
     if (this.#hasLeftOut && kind === 'always' && local?.includes(property) !== true)
       return 'reduction skips combinations of node states; list the property in exploration.local if it examines one node at a time';
     if (this.#isReduced && kind === 'eventually') return 'reduction skips states';
@@ -402,15 +405,18 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
     return this.#local(node, this.#rows.part(state, node));
   }
 
-  #properties(given: Properties<S, O> = {}): ReadonlyMap<string, SpaceProperty> {
-    return new Map(
-      Object.entries(given).map(([name, holds]) => [
-        name,
-        this.#checked.property((state, pick) =>
-          evaluateProperty(name, holds, pick === pickFirst ? this.#viewAt(state) : this.#variantAt(state, pick)),
-        ),
-      ]),
-    );
+  #properties(given: Properties<S, O> = {}, leftOut: readonly string[] = []): ReadonlyMap<string, SpaceProperty> {
+    const properties = new Map<string, SpaceProperty>();
+    for (const [name, holds] of Object.entries(given)) {
+      if (leftOut.includes(name)) continue;
+      const extra = { cannotDecide: (reason: string): void => void this.#undecidable.set(name, reason) };
+      const property = this.#checked.property((state, pick) => {
+        const view = pick === pickFirst ? this.#viewAt(state) : this.#variantAt(state, pick);
+        return evaluateProperty(name, holds, Object.assign(view, extra));
+      });
+      properties.set(name, property);
+    }
+    return properties;
   }
 
   #hasVariants(state: number): boolean {

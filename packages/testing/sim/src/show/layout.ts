@@ -4,6 +4,7 @@
  */
 import type { StateField, TracedEvent } from '../trace.ts';
 import { type VectorClock, vectorClocks } from './causality.ts';
+import { liesIn } from './lies.ts';
 import { withoutRepeats } from './repeats.ts';
 import { type StateChange, StateHistory, type StateStep } from './state-changes.ts';
 
@@ -53,7 +54,7 @@ export interface SpaceTime {
   /** The number of earlier messages omitted because of `ARROWS_MAX`. */
   readonly arrowsLeftOut: number;
   readonly downtimes: readonly Downtime[];
-  /** The number of events omitted before the first one shown. */
+  /** The number of events omitted before the end of a long trace. */
   readonly leftOut: number;
   /** The number of events omitted because they repeat earlier events on the same node. */
   readonly repeats: number;
@@ -69,6 +70,8 @@ export interface LayoutOptions {
   readonly eventsMax: number;
   /** Which part of a long trace to show: the end (the default), or the beginning with repeats removed. */
   readonly shown?: 'beginning' | 'end';
+  /** Whether to add the lies, crashes and restarts outside that part. */
+  readonly keepsCauses?: boolean;
   readonly unit?: string | undefined;
 }
 
@@ -78,10 +81,12 @@ const LANES_MAX = 64;
 export const ARROWS_MAX = 50_000;
 /** With up to this many nodes, idle ones are shown too. */
 const IDLE_LANES_MAX = 8;
+/** A shortened diagram keeps this many lies, and this many crashes and restarts. */
+const CAUSES_MAX = 12;
 
 export function layOut(
   trace: readonly TracedEvent[],
-  { eventsMax, unit = 'tick', shown = 'end' }: LayoutOptions,
+  { eventsMax, unit = 'tick', shown = 'end', keepsCauses = false }: LayoutOptions,
 ): SpaceTime {
   const telling = trace.filter(isVisible);
   const idle = idleIn(telling);
@@ -94,7 +99,8 @@ export function layOut(
   // Include omitted events, because they supply the previous state for the first events shown.
   const steps = told.map((event) => history.take(event));
   const distinct = shown === 'beginning' && told.length > eventsMax ? withoutRepeats(told) : [...told.keys()];
-  const places = shown === 'end' ? distinct.slice(-eventsMax) : distinct.slice(0, eventsMax);
+  const window = shown === 'end' ? distinct.slice(-eventsMax) : distinct.slice(0, eventsMax);
+  const places = keepsCauses && window.length < told.length ? withCauses(told, window, shown) : window;
   let row = -1;
   const moments = places.map((place, index): Moment => {
     const event = told[place] as TracedEvent;
@@ -102,7 +108,9 @@ export function layOut(
     const lane = event.node === undefined ? undefined : laneOf.get(event.node);
     return { event, lane, row, clock: clocks[place], ...(steps[place] as StateStep) };
   });
-  const first = shown === 'end' ? told.length - moments.length : 0;
+  const first = places[0] ?? 0;
+  const omitted = told.length - places.length;
+  const repeats = omitted - new Set(distinct).difference(new Set(places)).size;
   const arrows = arrowsOf(moments, laneOf, arrivedOf(told));
   return {
     lanes,
@@ -112,12 +120,23 @@ export function layOut(
     arrows: arrows.slice(-ARROWS_MAX),
     arrowsLeftOut: Math.max(0, arrows.length - ARROWS_MAX),
     downtimes: downtimesOf(told.slice(0, first), moments, laneOf),
-    leftOut: first + (trace[0]?.index ?? 0),
-    repeats: told.length - distinct.length,
-    leftOutAfter: distinct.length - first - moments.length,
+    leftOut: (shown === 'end' ? omitted : 0) + (trace[0]?.index ?? 0),
+    repeats,
+    leftOutAfter: shown === 'end' ? 0 : omitted - repeats,
     idle: idle.size,
     unit,
   };
+}
+
+/** Adds the lies, crashes and restarts outside the window of a long trace, because they often cause the failure. */
+function withCauses(events: readonly TracedEvent[], window: readonly number[], shown: 'beginning' | 'end'): number[] {
+  const nearest = <T>(all: T[]): T[] => (shown === 'end' ? all.slice(-CAUSES_MAX) : all.slice(0, CAUSES_MAX));
+  const causes = new Set(nearest(liesIn(events)).flatMap(({ sent, received }) => [sent, received]));
+  // A node would seem to stay down if only some of its crashes and restarts were shown.
+  const lives = events.filter(({ life }) => life !== undefined);
+  if (causes.size > 0 || lives.length <= CAUSES_MAX) for (const event of lives) causes.add(event);
+  const inWindow = new Set(window);
+  return [...events.keys()].filter((index) => inWindow.has(index) || causes.has(events[index] as TracedEvent));
 }
 
 /** Hides client and simulator events unless they send or output something. */
@@ -170,10 +189,17 @@ function arrowsOf(
       if (arrow === undefined) arrows.push({ ...arriving(event, laneOf), fate, to: place, toLane: lane });
       else Object.assign(arrow, { to: place, fate });
     }
-    for (const { id, to, text, fate } of event.sent) {
+    for (const { id, to, text, fate, isSuspect } of event.sent) {
       const toLane = laneOf.get(to);
       if (toLane === undefined || lane === undefined) continue;
-      const sent = { id, text, from: place, to: undefined, fromLane: lane, toLane };
+      const sent = {
+        id,
+        text: isSuspect ? `(Byzantine) ${text}` : text,
+        from: place,
+        to: undefined,
+        fromLane: lane,
+        toLane,
+      };
       const arrow: OpenArrow = { ...sent, fate: fate === 'lost' ? 'lost' : arrived.has(id) ? 'received' : 'in flight' };
       arrows.push(arrow);
       if (fate !== 'lost') open.set(id, arrow);

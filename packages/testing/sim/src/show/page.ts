@@ -89,7 +89,7 @@ function layOutFor(story: Story, { eventsMax = PAGE_EVENTS_MAX }: PageOptions): 
   return layOut(story.events, {
     eventsMax: Math.min(eventsMax, PAGE_EVENTS_MAX),
     unit: story.unit,
-    shown: shownOf(story),
+    ...shownOf(story),
   });
 }
 

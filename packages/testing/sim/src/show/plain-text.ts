@@ -39,6 +39,21 @@ export function cut(text: string, most: number): string {
   return text;
 }
 
+/** Breaks text into lines of `width` columns, at spaces where possible. The lines after the first begin with `indent`. */
+export function wrap(text: string, width: number, indent: string): string[] {
+  const lines: string[] = [];
+  let rest = text;
+  for (let prefix = ''; ; prefix = indent) {
+    const room = Math.max(3, width - prefix.length);
+    const head = cut(rest, room);
+    if (head === rest) return [...lines, prefix + rest];
+    const space = rest.lastIndexOf(' ', head.length - 1);
+    const end = space > 0 && rest.slice(0, space).trim() !== '' ? space : Math.max(1, head.length - 1);
+    lines.push(prefix + rest.slice(0, end));
+    rest = rest.slice(end).trimStart();
+  }
+}
+
 /** A grapheme is as wide as its first code point, unless it is presented as an emoji. */
 function graphemeWidth(grapheme: string): number {
   return grapheme.includes(PRESENTED_AS_EMOJI) ? 2 : eastAsianWidth(grapheme.codePointAt(0) ?? 0);

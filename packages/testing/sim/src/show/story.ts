@@ -22,8 +22,9 @@ export interface Story {
 }
 
 /** For a progress failure the beginning of the trace matters most, because the rest is only waiting. */
-export function shownOf({ verdict }: Story): 'beginning' | 'end' {
-  return verdict?.kind === 'eventually' || verdict?.kind === 'finally' ? 'beginning' : 'end';
+export function shownOf({ verdict }: Story): { readonly shown: 'beginning' | 'end'; readonly keepsCauses: boolean } {
+  const shown = verdict?.kind === 'eventually' || verdict?.kind === 'finally' ? 'beginning' : 'end';
+  return { shown, keepsCauses: verdict !== undefined };
 }
 
 /** The failure shown in a diagram. The `violation` of a run can be used as is. */

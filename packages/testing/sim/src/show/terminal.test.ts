@@ -76,6 +76,32 @@ describe('a space-time diagram in a terminal', () => {
     expect(lines.at(-4)).toBe('       … 370 repeated events omitted');
   });
 
+  it('keeps a lie, a crash and what it lost, although they are outside the part that is shown', () => {
+    const filler = Array.from({ length: 100 }, (_, at) => ['n1', { text: `step ${'x'.repeat(at % 70)}` }] as const);
+    const events = traceOf(
+      ...filler,
+      ['n2', { fields: { promised: '7' }, sent: [to('n1', 0, { text: 'forged', isSuspect: true })] }],
+      ['n1', { kind: 'deliver', text: 'forged', received: 0, from: 'n2' }],
+      ['n2', { text: 'crash', life: 'crash' }],
+      ['n2', { text: 'restart', life: 'restart', fields: { promised: '0' } }],
+      ...filler,
+    );
+    for (const kind of ['always', 'finally'])
+      expect(drawForTerminal({ title: 't', events, verdict: { ...verdict, kind } })).toMatch(
+        /→ n1: forged {2}\(Byzantine\).*n1 ← n2: forged.*n2 crash.*lost in the crash: promised 7 → 0/s,
+      );
+  });
+
+  it('wraps a long line, and shows where two long values differ', () => {
+    const log = (end: number) => ({ log: `[${'1, '.repeat(60)}${end}]` });
+    const sent = [to('n2', 0, { text: `append {${'term: 1, '.repeat(15)}value: 42}`, fate: 'lost' })];
+    const text = drawForTerminal({
+      title: 't',
+      events: traceOf(['n1', { fields: log(8) }], ['n1', { fields: log(9), sent }]),
+    });
+    expect(text).toMatch(/42\}.*lost.*8\] →.*9\]/s);
+  });
+
   it('stays within its columns, with many nodes and long texts', () => {
     const nodes = Array.from({ length: 12 }, (_, index) => `node-${index}`);
     const text = 'long 長い '.repeat(100);

@@ -5,7 +5,7 @@
 import { Canvas, DOTTED, GONE, type Ink } from './canvas.ts';
 import { type Arrow, layOut, type Moment, type SpaceTime } from './layout.ts';
 import { BOLD, DIM, momentText, RED, type Style } from './moment-text.ts';
-import { cut, sanitize, widthOf } from './plain-text.ts';
+import { cut, sanitize, widthOf, wrap } from './plain-text.ts';
 import { type Story, shownOf } from './story.ts';
 import { type Columns, candidates, columnsFor } from './tracks.ts';
 
@@ -25,7 +25,7 @@ export interface TerminalOptions {
   readonly isColoured?: boolean;
   /**
    * The maximum number of events to show. A longer trace shows its end, or its beginning without repeats if a `finally`
-   * or `eventually` property failed.
+   * or `eventually` property failed. Lies, crashes and restarts outside that part are added.
    *
    * @default 60
    */
@@ -51,14 +51,14 @@ const TEXT_LEAST = 40;
  */
 export function drawForTerminal(story: Story, options: TerminalOptions = {}): string {
   const { columns, isColoured, eventsMax } = { ...TERMINAL_DEFAULTS, ...options };
-  const diagram = layOut(story.events, { eventsMax, unit: story.unit, shown: shownOf(story) });
+  const diagram = layOut(story.events, { eventsMax, unit: story.unit, ...shownOf(story) });
   const style = (code: string, text: string) => (isColoured && text !== '' ? `\u001b[${code}m${text}\u001b[0m` : text);
   const drawing = new Drawing(diagram, columns, style);
   const lines = [style(BOLD, cut(sanitize(story.title), columns)), '', ...drawing.lines()];
   if (story.verdict !== undefined) {
     const { kind, property, title = property, message, at } = story.verdict;
     const verdict = sanitize(`✗ ${diagram.unit} ${at}: ${kind} '${title}': ${message}`);
-    lines.push('', ...wrap(verdict, columns).map((line) => style(`${BOLD};${RED}`, line)));
+    lines.push('', ...wrap(verdict, columns, '  ').map((line) => style(`${BOLD};${RED}`, line)));
   }
   if (story.command !== undefined) lines.push('', style(DIM, `  ${sanitize(story.command)}`));
   return `${lines.map((line) => line.trimEnd()).join('\n')}\n`;
@@ -216,16 +216,4 @@ class Drawing {
 
 function colourOf(lane: number): string {
   return String(LANE_COLOURS[lane % LANE_COLOURS.length]);
-}
-
-function wrap(text: string, width: number): string[] {
-  const lines: string[] = [];
-  let line = '';
-  for (const word of text.split(' ')) {
-    if (line !== '' && widthOf(line) + 1 + widthOf(word) > width) {
-      lines.push(line);
-      line = `  ${word}`;
-    } else line += line === '' ? word : ` ${word}`;
-  }
-  return [...lines, line];
 }

@@ -74,6 +74,12 @@ export class Delivery<S extends CoreShape> extends NodeEvent<S> {
     if (this.traced !== undefined) this.node.world.tracer?.lose(this.traced);
   }
 
+  /** Moves the arrival to a later time. It does not keep the order of a FIFO link. */
+  postpone(at: number): void {
+    this.isCancelled = true;
+    this.node.world.at(at, new Delivery(this.node, this.from, this.message, this.traced));
+  }
+
   protected take(): void {
     this.#mustBeAsSent('before it arrived');
     this.node.deliver(this.from, this.message);

@@ -46,6 +46,8 @@ export interface CoreNodeSetup<S extends CoreShape> {
   readonly send: (from: CoreNode<S>, to: NodeId, message: S['Message']) => void;
   /** Called for each externally visible occurrence. */
   readonly observe: (occurrence: Occurrence<S>) => void;
+  /** Called after the first step of each incarnation. */
+  readonly onStarted?: () => void;
 }
 
 export class CoreNode<S extends CoreShape> implements NodeView<S> {
@@ -65,6 +67,8 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   startedAt = 0;
   /** The number of the world's event in which a write of the node last completed. */
   writtenIn = -1;
+  /** The number of the world's event in which a timer of the node last fired. */
+  timedOutIn = -1;
   /** The number of client requests that this incarnation has not answered. */
   unanswered = 0;
   /** The node is busy and handles no events until this time. */
@@ -166,6 +170,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     if (isRestart) observe({ kind: 'restart', node: this.id });
     this.#driver = new CoreDriver(this.core, options, this.#host, clonePlain(this.durable));
     this.#driver.start(this.now, isRestart || this.#setup.records.length > 0);
+    this.#setup.onStarted?.();
   }
 
   crash(): void {
@@ -178,14 +183,13 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
     // Events that arrived but were not handled are lost with the process.
     for (const event of this.#backlog) event.isCancelled = true;
     this.#backlog = [];
-    if (this.#unsynced.length > 0) {
-      const lost = this.#countLost();
-      this.lostRecords += lost;
-      this.#keep(this.#unsynced.length - lost);
-      this.#unsynced = [];
-    }
+    const lost = this.#unsynced.length > 0 ? this.#countLost() : 0;
+    this.lostRecords += lost;
+    this.#keep(this.#unsynced.length - lost);
+    this.#unsynced = [];
     this.#isStalled = false;
     this.#setup.observe({ kind: 'crash', node: this.id });
+    if (lost > 0) this.world.tracer?.append(`, which loses ${lost} unsynced ${lost === 1 ? 'record' : 'records'}`);
   }
 
   /** Keeps all further writes unsynced until the next crash, which loses them. */
@@ -257,6 +261,7 @@ export class CoreNode<S extends CoreShape> implements NodeView<S> {
   }
 
   timeout(ticket: number): void {
+    this.timedOutIn = this.world.events;
     this.#timers.delete(ticket);
     this.#driver?.timeout(this.now, ticket);
   }

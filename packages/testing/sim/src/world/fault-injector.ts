@@ -18,7 +18,7 @@ import type { World } from './world.ts';
 
 /** The maximum time between faults, and the maximum duration of a fault, in ticks. */
 const GAP_MAX = 100;
-const LENGTH_MAX = 200;
+export const FAULT_TICKS_MAX = 200;
 /** The maximum number of times a partition occurs when it flaps. */
 const FLAPS = 4;
 /** The maximum duration of each step of a slow node, in ticks. */
@@ -57,6 +57,7 @@ export class FaultInjector<S extends CoreShape> {
   /** One function per active fault, which ends that fault. */
   readonly #undo = new Set<() => void>();
   #isOver = false;
+  #stretch = 1;
 
   constructor(
     world: World,
@@ -95,8 +96,9 @@ export class FaultInjector<S extends CoreShape> {
     return this.#isOver;
   }
 
-  /** Starts the faults that come at random times. */
-  start(): void {
+  /** Starts the faults that come at random times. @param stretch makes them rarer, and partitions and pauses longer */
+  start(stretch: number): void {
+    this.#stretch = stretch;
     if (this.#kinds.length === 0) return;
     if (Number.isFinite(this.#stableFrom))
       this.#world.at(this.#stableFrom, new InternalAct('stabilisation', undefined, () => this.#stabilise()));
@@ -167,7 +169,7 @@ export class FaultInjector<S extends CoreShape> {
   }
 
   #next(): void {
-    const gap = 1 + this.#world.choose(`${DELAY}fault`, GAP_MAX);
+    const gap = 1 + this.#world.choose(`${DELAY}fault`, GAP_MAX * Math.ceil(this.#stretch / 2));
     const act = new FaultDraw(() => {
       if (this.#isOver) return;
       this.#next();
@@ -222,7 +224,7 @@ export class FaultInjector<S extends CoreShape> {
         return;
       case 'pause':
         node.hold();
-        this.#schedule('resume', node.id, () => node.release());
+        this.#schedule('resume', node.id, () => node.release(), this.#stretch);
         return;
       case 'slow':
         node.stepTicks = 1 + this.#world.choose('slow by', SLOW_MAX);
@@ -300,14 +302,15 @@ export class FaultInjector<S extends CoreShape> {
       if (this.#isOver || this.#isStable) return;
       this.count('partition');
       for (const [from, to] of cut) this.#links.cut(from, to, 1);
-      this.#schedule('heal', undefined, () => {
+      const heal = (): void => {
         for (const [from, to] of cut) this.#links.cut(from, to, -1);
         if (left > 0)
           this.#world.at(
             this.#world.now + this.#length(),
             new FaultAct(`${kind} again`, undefined, () => begin(left - 1)),
           );
-      });
+      };
+      this.#schedule('heal', undefined, heal, this.#stretch);
     };
     const names = cut.map(([from, to]) => `${this.#nodes[from]?.id}↛${this.#nodes[to]?.id}`).join(' ');
     this.#world.at(this.#world.now, new FaultAct(`${kind}: ${names}`, undefined, () => begin(flaps)));
@@ -326,15 +329,15 @@ export class FaultInjector<S extends CoreShape> {
   }
 
   /** Runs `end` once: after a chosen duration, or when the fault-free phase begins if that is earlier. */
-  #schedule(name: string, node: NodeId | undefined, end: () => void): void {
+  #schedule(name: string, node: NodeId | undefined, end: () => void, stretch = 1): void {
     const undo = () => {
       if (this.#undo.delete(undo)) end();
     };
     this.#undo.add(undo);
-    this.#world.at(this.#world.now + this.#length(), new FaultAct(name, node, undo));
+    this.#world.at(this.#world.now + this.#length(FAULT_TICKS_MAX * stretch), new FaultAct(name, node, undo));
   }
 
-  #length(ticksMax = LENGTH_MAX): number {
+  #length(ticksMax = FAULT_TICKS_MAX): number {
     return 1 + this.#world.choose(`${DELAY}fault lasts`, ticksMax);
   }
 
