@@ -39,6 +39,8 @@ export const primaryBackup = protocol({
       state.entry = newer(state.entry, entry);
       return true;
     },
+    // A member that is already fenced for a later view must still learn this one, or it would never propose the next.
+    learn: (state, chosen: Entry) => void (state.entry = newer(state.entry, chosen)),
     fence(state, view: number) {
       state.fence = Math.max(state.fence, view);
       return state.entry;
@@ -77,7 +79,7 @@ export const primaryBackup = protocol({
         const { value } = (yield* majority.fence(view)).reduce(newer);
         const request = { kind: 'propose', value: { view, primary: self, count: 0, value } } as const;
         const reply = yield* paxos.request({ kind: 'request', key: `${view}`, request });
-        if (reply.kind === 'chosen') yield* local.store(reply.value);
+        if (reply.kind === 'chosen') yield* local.learn(reply.value);
       },
     },
   },
