@@ -84,6 +84,31 @@ it('close with discard ends the wait of a disposal, without an error', async () 
   expect(done[0]).toBe(0);
 });
 
+it.each(['main', 'n1'])('a stop of a child on %s reports the tells that the failure of its parent drops', (node) =>
+  simulate(async (system, world) => {
+    const { words } = new Ledger();
+    const parent = await system.spawn(Part, { words }, { node: 'main' });
+    const child = (await parent.ask.spawn([{ words }, { node }])) as typeof parent;
+    for (let count = 0; count < 3; count++) child.tell.slow(1_000);
+    const stopped = system.stop(child).catch(({ code, data }) => [code, data.count]);
+    await world.sleep(100);
+    parent.tell.crash();
+    expect(await stopped).toEqual([DISCARDED, 3]);
+  }),
+);
+
+describe('an ask has an unknown outcome', () => {
+  it.each(['main', 'n1'])('if a stop interrupts its handler on %s', (node) =>
+    simulate(async (system, world) => {
+      const clerk = await system.spawn(Clerk, counter(), { node });
+      const asked = clerk.ask.work(1_000).catch(({ code, kind }) => [code, kind]);
+      await world.sleep(100);
+      await system.stop(clerk, { discard: true });
+      expect(await asked).toEqual(['TROUPE_STOPPED', 'outcome-unknown']);
+    }),
+  );
+});
+
 describe('with a service', () => {
   const options = { machine: Store, nodes: ['main', 'n1', 'n2'], storage: 'memory' } as const;
 

@@ -113,6 +113,11 @@ export class Backlog {
     return this.isEmpty && (this.paused?.values().every(({ frames }) => frames.length === 0) ?? true);
   }
 
+  /** Counts the tells that are queued or set aside. */
+  countTells(): number {
+    return this.allFrames().filter((frame) => frame.type === FrameType.Tell && isMessage(frame)).length;
+  }
+
   /** Returns whether a frame for this actor may go directly into the lane. If not, pass it to `add`. */
   hasRoom(target: number = NO_ACTOR): boolean {
     return this.isEmpty && (this.paused === undefined || !this.paused.has(target));
@@ -233,7 +238,7 @@ export class Backlog {
 
   /** Reports all frames as undelivered. Called when the receiving node has exited. */
   giveBack(): void {
-    const frames = this.frames.concat([...(this.paused?.values() ?? [])].flatMap((aside) => aside.frames));
+    const frames = this.allFrames();
     this.frames = [];
     this.paused = undefined;
     this.queued = { replies: 0, signals: 0 };
@@ -241,6 +246,10 @@ export class Backlog {
     this.count(-frames.filter(isMessage).length);
     for (const frame of frames) this.undelivered(frame);
     this.wake();
+  }
+
+  private allFrames(): SizedFrame[] {
+    return this.frames.concat([...(this.paused?.values() ?? [])].flatMap((aside) => aside.frames));
   }
 
   private enqueue(frame: SizedFrame): void {

@@ -219,7 +219,7 @@ export class Control {
   /** @param details Added to the data unless the node was removed. */
   nodeDown(node: number, details?: { readonly wasInFlight: true }): Error {
     const { nodes } = this.kernel;
-    if (nodes.isClosed) return systemStopped();
+    if (nodes.isClosed) return systemStopped(details?.wasInFlight);
     const name = nodes.nameOf(node);
     if (node === nodes.leaving || nodes.wasRemoved(node))
       return actorError('TROUPE_NODE_DOWN', `Node ${name} was removed, or is being removed, by system.removeNode.`, {

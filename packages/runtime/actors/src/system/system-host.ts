@@ -10,8 +10,10 @@ export interface SystemHost {
   setRef(isRef: boolean): void;
   /** Returns the counters of the other nodes, by node name. */
   counters(): ReadonlyMap<string, Counters>;
-  /** In a cluster: resolves when other processes have acknowledged all messages, or after `timeout` milliseconds. */
-  flush?(timeout: number): Promise<unknown>;
+  /** In a cluster: resolves with whether other processes have acknowledged all messages within `timeout` milliseconds. */
+  flush?(timeout: number): Promise<boolean>;
+  /** In a cluster, after `close`: the numbers of tells that never left this process, with the nodes that they were for. */
+  unsentTells?(): readonly (readonly [node: string, count: number])[];
   /** Terminates a node's thread, as a crash would. */
   kill(node: string, orderedBy: string): Promise<void>;
   /** Set if the host can add and remove nodes. */

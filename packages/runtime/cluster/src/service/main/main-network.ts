@@ -12,7 +12,7 @@ import { clusterError } from '../errors.ts';
 import { type Allowed, readDefinitions } from '../node/allow-list.ts';
 import { BrokerBus, workerNode } from '../node/broker-bus.ts';
 import { monitorView } from '../node/broker-health.ts';
-import { ClusterNode, type LocalMessage, type NodeSetup } from '../node/cluster-node.ts';
+import { ClusterNode, type LocalMessage, type NodeSetup, type UnflushedLink } from '../node/cluster-node.ts';
 import { ClusterTimers } from '../node/cluster-timers.ts';
 import { LEFT } from '../node/link.ts';
 import { createNodeTableMemory } from '../node/node-table.ts';
@@ -118,6 +118,8 @@ class MainNetwork implements actors.ClusterConnection {
   private detector!: BrokerFailureDetector;
   private timers!: ClusterTimers;
   private membership: MembershipDriver | undefined = undefined;
+  /** The last answer of each local node during a flush. */
+  private readonly unflushed = new Map<number, readonly UnflushedLink[]>();
 
   constructor(adapter: Adapter, connection: actors.BrokerConnection, setup: NodeSetup) {
     this.connection = connection;
@@ -176,6 +178,7 @@ class MainNetwork implements actors.ClusterConnection {
       ...host,
       cluster: this.cluster(),
       flush: (timeout) => this.flush(timeout),
+      unsentTells: () => [...this.unflushed.values()].flat().filter(([, tells]) => tells > 0),
       close: async () => {
         await this.flush(FLUSH_TIMEOUT);
         await this.membership?.leave();
@@ -330,8 +333,13 @@ class MainNetwork implements actors.ClusterConnection {
       // Do not await the reply, because a worker may hang.
       if (!asked.has(index)) {
         asked.add(index);
-        const onReply = (isDone: unknown): unknown => (isDone ? flushed.add(index) : asked.delete(index));
-        node.channel.call(index, { op: 'cluster-flushed' }).then(onReply, () => onReply(true));
+        const onReply = (links: readonly UnflushedLink[]): void => {
+          this.unflushed.set(index, links);
+          if (links.length === 0) flushed.add(index);
+          else asked.delete(index);
+        };
+        const reply = node.channel.call(index, { op: 'cluster-flushed' }) as Promise<UnflushedLink[]>;
+        reply.then(onReply, () => onReply([]));
       }
       return flushed.has(index);
     };

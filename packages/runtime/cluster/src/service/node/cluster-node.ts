@@ -59,7 +59,11 @@ export type LocalMessage =
   | { readonly op: 'cluster-exit'; readonly id: string; readonly life: number }
   | { readonly op: 'cluster-allow'; readonly entry: Allowed }
   | { readonly op: 'cluster-connection' }
+  /** The reply lists an `UnflushedLink` for each link with unacknowledged frames. */
   | { readonly op: 'cluster-flushed' };
+
+/** The node at the other end of a link, and the number of tells that have not been sent to it. */
+export type UnflushedLink = readonly [node: string, tells: number];
 
 const TICK_MAX = 100;
 /** The keep-alives of a main node's unused links slow down so that they cost as much as this many links. */
@@ -166,7 +170,7 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
       'cluster-exit': { fields: [], handle: (_, { id, life }) => this.onThreadExit(id, life) },
       'cluster-allow': { fields: [], handle: (_, { entry }) => this.onAllow(entry) },
       'cluster-connection': { fields: [], handle: () => this.bus.state },
-      'cluster-flushed': { fields: [], handle: () => [...this.links.values()].every(({ isFlushed }) => isFlushed) },
+      'cluster-flushed': { fields: [], handle: () => this.unflushedLinks() },
     });
     this.topics = new ClusterTopics(this, this.linkSetup, this.links, topics);
     kernel.use(ClusterTimers).every(interval, () => this.tick());
@@ -271,6 +275,11 @@ export class ClusterNode implements NodeNetwork, RemoteNodes {
     link.write({ type, kind, target, sender, correlation, timeLeft, payload, extra }, deadline);
     return link.hasRoom(target);
   };
+
+  private unflushedLinks(): UnflushedLink[] {
+    const links = [...this.links.values()].filter(({ isFlushed }) => !isFlushed);
+    return links.map(({ index, backlog }) => [this.kernel.nodeName(index), backlog.countTells()]);
+  }
 
   private flushSoon(link: Link): void {
     this.unflushed.push(link);
