@@ -33,15 +33,19 @@ it('never sends a write whose caller gave up while it waited', () =>
     expect(await store.get('key')).toBe(1);
   }));
 
-it('fails the calls on an unreachable key together, and not one timeout after another', () =>
+it.each(['put', 'update'])('fails the calls on an unreachable key together, and not one by one (%s)', (method) =>
   simulate(3, async (system, world) => {
-    const store = await start(system, { nodes, partitions: 8 });
+    const store = await start<string>(system, { nodes, partitions: 8, strongPrefixes: ['!'] });
+    const key = method === 'put' ? 'key' : '!key';
+    await store.get(key);
     for (const node of nodes) world.pause(node, 100_000);
     const begin = world.now;
-    const calls = keysOf(100).flatMap((value) => [store.put('key', value), store.get('key')]);
+    const write = (value: string) => (method === 'put' ? store.put(key, value) : store.update(key, () => value));
+    const calls = keysOf(100).flatMap((value) => [write(value), store.get(key)]);
     expect(await Promise.all(calls.map(kindOf))).not.toContain('resolved');
     expect(world.now - begin).toBeLessThan(30_000);
-  }));
+  }),
+);
 
 it.each(['', 's', 'stock/', 'stock/1', 'cart/'])("lists strong keys with the others under '%s'", (prefix) =>
   simulate(3, async (system) => {

@@ -5,7 +5,7 @@ import * as raft from 'troupe/raft';
 import type { ActorWorld } from 'troupe/sim';
 import { describe, expect, it } from 'vitest';
 import { kindOf, simulate } from '../dht/fixtures/simulate.ts';
-import { MEMBERS, OnPbft, OnRaft } from './call-order.fixture.ts';
+import { MEMBERS, OnPbft, OnRaft, StoreOnPbft, StoreOnRaft } from './call-order.fixture.ts';
 
 type Handle = raft.RaftHandle<string, null, number, number[]>;
 
@@ -14,6 +14,12 @@ const options = { nodes, storage: 'memory' } as const;
 const start = {
   raft: (system: System) => raft.start(system, { ...options, machine: OnRaft }),
   pbft: (system: System) => pbft.start(system, { ...options, machine: OnPbft, authentication: 'mac' }),
+};
+const startStore = {
+  raft: async (system: System) =>
+    new raft.KeyValueStore(await raft.start(system, { ...options, machine: StoreOnRaft })),
+  pbft: async (system: System) =>
+    new pbft.KeyValueStore(await pbft.start(system, { ...options, machine: StoreOnPbft, authentication: 'mac' })),
 };
 
 describe.each(['raft', 'pbft'] as const)('%s', (protocol) => {
@@ -41,6 +47,25 @@ describe.each(['raft', 'pbft'] as const)('%s', (protocol) => {
       await handle.close();
       expect(await kinds).toEqual(['closed', expect.stringMatching(/closed|outcome-unknown/), 'closed']);
     }));
+
+  it('renews a held lease and reads other keys while the calls on one key wait for each other', () =>
+    simulate(
+      4,
+      async (system, world) => {
+        using store = await startStore[protocol](system);
+        await using lease = await store.holdLease(1_000);
+        await store.put('leader', 'me', { lease: lease.id });
+        const begin = world.now;
+        const burst = Promise.all(
+          Array.from({ length: 25 }, (_, id) => [store.put('hot', id), store.get('hot')]).flat(),
+        );
+        expect(await Promise.race([store.get('leader'), burst])).toMatchObject({ value: 'me' });
+        await burst;
+        expect(world.now - begin).toBeGreaterThan(1_000);
+        expect(lease.signal.aborted).toBe(false);
+      },
+      { delayMax: 40 },
+    ));
 
   it('follows a query from the call', () =>
     run(async (handle) => {

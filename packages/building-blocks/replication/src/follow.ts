@@ -2,7 +2,7 @@
 import { isSameValue } from '@troupe/codec';
 import { type ClientHost, checkRequestOptions, type RequestOptions } from '@troupe/service-kit';
 import { answerCopy } from '@troupe/state-machine/internal';
-import { UNORDERED } from './client/call-order.ts';
+import { unordered } from './client/call-order.ts';
 import { EVERY_ANSWER, type FollowOptions } from './key-value-store.ts';
 
 type Read<Answer> = (options: RequestOptions) => Promise<Answer>;
@@ -68,7 +68,7 @@ export function pollAnswers<Answer>(
 ): AsyncGenerator<Answer, void> {
   async function* poll(): AsyncGenerator<Answer, void> {
     const { hasMore, [EVERY_ANSWER]: yieldsAll, ...limits } = options;
-    const request = { ...limits, [UNORDERED]: true };
+    const request = unordered(limits);
     try {
       for (let last: unknown = NO_ANSWER; ;) {
         const answer = await read(request);

@@ -3,6 +3,7 @@
  * orders a renewal. The holder counts from the moment at which it sent that renewal, which is earlier.
  */
 import { type Cancel, createError, type RequestOptions, TIMEOUT_DEFAULT } from '@troupe/service-kit';
+import { unordered } from './client/call-order.ts';
 import type { KeyValueReplicas } from './key-value-store.ts';
 
 /** The parts of a lease's time after which it is renewed, a failed renewal is repeated, and the lease counts as lost. */
@@ -75,8 +76,8 @@ export class HeldLease implements AsyncDisposable {
     if (this.signal.aborted) return;
     const sentAt = this.#handle.scheduler.now();
     try {
-      const timeout = Math.max(0, this.#deadline - sentAt);
-      const { kind } = await this.#handle.propose({ kind: 'renew-lease', lease: this.id }, { timeout });
+      const options = unordered({ timeout: Math.max(0, this.#deadline - sentAt) });
+      const { kind } = await this.#handle.propose({ kind: 'renew-lease', lease: this.id }, options);
       if (kind !== 'lease-renewed') this.#lose('the store has ended it');
       if (this.#isHeld) this.#onRenewed(sentAt);
     } catch (error) {

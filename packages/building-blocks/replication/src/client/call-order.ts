@@ -3,15 +3,18 @@
  * different paths, so a read is held until the earlier commands have completed, and a command until the earlier reads have.
  *
  * It is a readers-writer lock with one FIFO queue, in which commands also share the lock, because their session orders
- * them. A call waits only for earlier calls, so there is no deadlock. A held call stays in its sender's queue, where its
- * timeout, its signal and the closing of the handle apply as to any other call.
+ * them. A read of one key passes the queue if no command in it may concern that key. A call waits only for earlier calls,
+ * so there is no deadlock. A held call stays with its sender, where its timeout, its signal and the closing of the
+ * handle apply as to any other call.
  */
 import { threshold } from '@troupe/protocol/internal';
 import type { RequestOptions, Scheduler } from '@troupe/service-kit';
 import type { PendingCall } from './pending-call.ts';
 
-/** @internal The option of a read that polls. It neither waits for commands nor holds them back. */
-export const UNORDERED: unique symbol = Symbol('unordered');
+const UNORDERED = Symbol('unordered');
+
+/** @internal Marks a poll or a renewal that Troupe makes itself. It neither waits for other calls nor holds them back. */
+export const unordered = <Options>(options: Options): Options => ({ ...options, [UNORDERED]: true });
 
 /** @internal Returns the only key that a command or query concerns, or undefined if it may concern any. */
 export type KeyOf = (call: unknown) => string | undefined;
@@ -50,6 +53,8 @@ export class CallOrder {
   readonly #reads = new Released();
   /** For each slot, the number of released commands, or minus the number of released reads. */
   readonly #slots: Int32Array;
+  /** By slot, the number of commands in the queue. */
+  readonly #heldCommands = new Map<number, number>();
   #first: Held | undefined;
   #last: Held | undefined;
   #restartedAt = -Infinity;
@@ -66,8 +71,9 @@ export class CallOrder {
     const key = this.#keyOf?.(data);
     call.order = this;
     call.slot = key === undefined ? ANY_KEY : hashOf(key) % this.#slots.length;
-    if (this.#first === undefined && !this.#mustWait(call)) return this.#count(call, 1);
+    if ((this.#first === undefined || this.#mayPass(call)) && !this.#mustWait(call)) return this.#count(call, 1);
     call.isHeld = true;
+    this.#countHeld(call, 1);
     const held: Held = { call, sender, hasDefaultTimeout: options?.timeout === undefined, next: undefined };
     if (this.#last === undefined) this.#first = held;
     else this.#last.next = held;
@@ -83,12 +89,24 @@ export class CallOrder {
       const { call: next, sender } = held;
       if (!next.isSettled && this.#mustWait(next)) return;
       this.#first = held.next;
+      this.#countHeld(next, -1);
       if (next.isSettled) continue;
       next.isHeld = false;
       this.#count(next, 1);
       sender.release(next);
     }
     this.#last = undefined;
+  }
+
+  #mayPass({ isWrite, slot }: PendingCall): boolean {
+    return !isWrite && slot !== ANY_KEY && !this.#heldCommands.has(slot) && !this.#heldCommands.has(ANY_KEY);
+  }
+
+  #countHeld({ isWrite, slot }: PendingCall, change: 1 | -1): void {
+    if (!isWrite) return;
+    const count = (this.#heldCommands.get(slot) ?? 0) + change;
+    if (count === 0) this.#heldCommands.delete(slot);
+    else this.#heldCommands.set(slot, count);
   }
 
   #mustWait({ isWrite, slot }: PendingCall): boolean {

@@ -5,10 +5,11 @@
  *
  * An operation waits only for earlier ones, so there is no deadlock.
  */
+import { isTroupeError } from '@troupe/protocol';
 import type { DhtClient } from '../core/client/client.ts';
 import { hasOptions } from '../core/client/routes.ts';
 import { isStrongKey, type Operation, type Result } from '../core/data/operations.ts';
-import { failure } from '../core/errors.ts';
+import { errorOf, type Failure, failure } from '../core/errors.ts';
 import type { Call } from '../core/messages/call.ts';
 
 /** One operation, and the call that it belongs to. */
@@ -35,10 +36,10 @@ interface Sent {
   queued: Call | undefined;
 }
 
-/** A request, or other work that needs the key. That work calls `leave`. */
-type Waiter = { readonly isRead: boolean; next?: Waiter | undefined } & (
-  | { readonly request: Request; readonly since: number }
-  | { readonly request?: undefined; start(): void }
+/** A request, or other work that needs the key. That work calls `leave` if it has started. */
+type Waiter = { readonly isRead: boolean; readonly since: number; next?: Waiter | undefined } & (
+  | { readonly request: Request }
+  | { readonly request?: undefined; start(): void; fail?(error: Error): void }
 );
 
 interface Queue {
@@ -57,6 +58,7 @@ interface Listing {
 const EXCLUSIVE = -1;
 /** A single failure can come from one crash, which later operations avoid. */
 const FAILURES_MAX = 2;
+const UNREACHED = new Set(['TROUPE_DHT_UNAVAILABLE', 'TROUPE_DHT_PARTITIONED', 'TROUPE_DHT_OUTCOME_UNKNOWN']);
 
 export class KeyOrder {
   readonly #host: KeyOrderHost;
@@ -92,11 +94,18 @@ export class KeyOrder {
   /** Runs `work` while no other operation uses the key. */
   async exclusively<T>(key: string, work: () => Promise<T>): Promise<T> {
     if (this.#tryEnter(key, false)) this.#users.set(key, EXCLUSIVE);
-    else await new Promise<void>((start) => this.#enqueue(key, { isRead: false, start }));
+    else
+      await new Promise<void>((start, fail) =>
+        this.#enqueue(key, { isRead: false, since: this.#host.now(), start, fail }),
+      );
+    let hasFailed = false;
     try {
       return await work();
+    } catch (error) {
+      hasFailed = isTroupeError(error) && UNREACHED.has(error.code);
+      throw error;
     } finally {
-      this.#leave(key);
+      this.#leave(key, hasFailed);
     }
   }
 
@@ -105,7 +114,7 @@ export class KeyOrder {
     const keys = new Set(this.#users.keys().filter((key) => key.startsWith(prefix)));
     const waits = [...keys]
       .filter((key) => !this.#tryEnter(key, true))
-      .map((key) => new Promise<void>((start) => this.#enqueue(key, { isRead: true, start })));
+      .map((key) => new Promise<void>((start) => this.#enqueue(key, { isRead: true, since: Infinity, start })));
     const listing: Listing = { prefix, keys };
     this.#listings.add(listing);
     try {
@@ -152,7 +161,7 @@ export class KeyOrder {
     const finish = (result: Result): void => {
       if (sent.replaced !== undefined) for (const { done } of sent.replaced) done(result);
       sent.request.done(result);
-      this.#leave(operation.key, isUnreached(result));
+      this.#leave(operation.key, result.kind === 'failed' && UNREACHED.has(result.code));
     };
     sent.queued = this.#host.client.submit(operation, finish, replaced ? abandonedByAll(sent) : isAbandoned);
   }
@@ -176,7 +185,7 @@ export class KeyOrder {
     const queue = this.#queues.size === 0 ? undefined : this.#queues.get(key);
     if (queue === undefined) return;
     queue.failures = hasFailed ? queue.failures + 1 : 0;
-    const group = this.#takeGroup(queue);
+    const group = this.#takeGroup(key, queue);
     if (queue.first === undefined) this.#queues.delete(key);
     const last = group.at(-1);
     if (last === undefined) return;
@@ -191,14 +200,15 @@ export class KeyOrder {
   }
 
   /** Removes the next waiters that can run together: reads, or writes of which only the last needs to be sent. */
-  #takeGroup(queue: Queue): Waiter[] {
+  #takeGroup(key: string, queue: Queue): Waiter[] {
     const group: Waiter[] = [];
     // Each operation on an unreachable key takes a whole timeout, and the queue would grow for as long as that lasts.
     const overdue = queue.failures >= FAILURES_MAX ? this.#host.now() - this.#host.timeout : -Infinity;
     for (let waiter = queue.first; waiter !== undefined; waiter = queue.first = waiter.next) {
       const [first] = group;
       if (waiter.request !== undefined && (waiter.request.call?.isSettled === true || waiter.since <= overdue))
-        waiter.request.done(notSent(waiter.request.operation));
+        waiter.request.done(notSent(key));
+      else if (waiter.request === undefined && waiter.since <= overdue) waiter.fail?.(errorOf(notSent(key)));
       else if (
         first === undefined ||
         (first.isRead ? waiter.isRead : this.#overwrites(first.request) && this.#overwrites(waiter.request))
@@ -226,13 +236,7 @@ function markSent({ call }: Request): void {
 const abandonedByAll = (sent: Sent) => (): boolean =>
   sent.request.isAbandoned() && (sent.replaced ?? []).every(({ isAbandoned }) => isAbandoned());
 
-const isUnreached = (result: Result): boolean =>
-  result.kind === 'failed' &&
-  (result.code === 'TROUPE_DHT_UNAVAILABLE' ||
-    result.code === 'TROUPE_DHT_PARTITIONED' ||
-    result.code === 'TROUPE_DHT_OUTCOME_UNKNOWN');
-
-function notSent({ kind, key }: Operation): Result {
-  const message = `The ${kind} of ${JSON.stringify(key)} was not sent, because earlier calls for that key did not reach its replicas. Retry later.`;
+function notSent(key: string): Failure {
+  const message = `The call for ${JSON.stringify(key)} was not sent, because earlier calls for that key did not reach its replicas. Retry later.`;
   return failure('TROUPE_DHT_UNAVAILABLE', message);
 }

@@ -45,6 +45,9 @@ export class Batcher implements Sender {
   private readonly alarm: Alarm;
   private readonly inFlight = new Set<Batch>();
   private queue: PendingCall[] = [];
+  /** The calls that wait for earlier calls of the handle. They are queued when they are released. */
+  private readonly held = new Set<PendingCall>();
+  /** It includes the held calls. */
   private queuedBytes = 0;
   private isScheduled = false;
   private closedWith: Error | undefined;
@@ -72,11 +75,9 @@ export class Batcher implements Sender {
       if (signal?.aborted === true) throw CLIENT_ERRORS.cancelled(signal);
       // The value is encoded later, and the caller may have changed it by then.
       const { copy, bytes } = this.copyOf(data);
-      if (this.queue.length >= QUEUED_CALLS_MAX || this.queuedBytes > QUEUED_BYTES_MAX)
-        throw serviceError(
-          'TROUPE_PBFT_OVERLOADED',
-          `${this.queue.length} calls are queued. Await some of them first.`,
-        );
+      const queued = this.queue.length + this.held.size;
+      if (queued >= QUEUED_CALLS_MAX || this.queuedBytes > QUEUED_BYTES_MAX)
+        throw serviceError('TROUPE_PBFT_OVERLOADED', `${queued} calls are queued. Await some of them first.`);
       const call = new PendingCall(
         copy,
         bytes,
@@ -91,13 +92,19 @@ export class Batcher implements Sender {
           this.abandonQueries();
         });
       this.options.order?.enter(call, copy, this, options);
-      this.queue.push(call);
+      if (call.isHeld) {
+        this.held.add(call.start(this.scheduler.now()));
+        this.alarm.ringBy(call.deadline);
+      } else this.queue.push(call);
       this.queuedBytes += bytes;
       this.schedule();
     });
   }
 
-  release(): void {
+  release(call: PendingCall): void {
+    this.held.delete(call);
+    this.startTimeouts(this.scheduler.now());
+    this.queue.push(call);
     this.schedule();
   }
 
@@ -126,6 +133,7 @@ export class Batcher implements Sender {
     for (const batch of this.inFlight) batch.abandon();
     this.inFlight.clear();
     this.queue = [];
+    this.held.clear();
   }
 
   /** Rejects the pending calls, and keeps accepting further ones. */
@@ -148,26 +156,30 @@ export class Batcher implements Sender {
     this.scheduler.soon(() => this.flush());
   }
 
-  private flush(): void {
-    this.isScheduled = false;
+  /** The calls of this turn are at the end of the queue. They share one clock reading. */
+  private startTimeouts(now: number): void {
     const { queue } = this;
-    const now = this.scheduler.now();
     let earliest = Number.POSITIVE_INFINITY;
-    // The calls of this turn are at the end of the queue. They share one clock reading.
     for (let at = queue.length - 1; at >= 0 && queue[at]?.isStarted === false; at--) {
       const call = queue[at] as PendingCall;
       call.start(now);
       earliest = Math.min(earliest, call.deadline);
     }
     this.alarm.ringBy(earliest);
+  }
+
+  private flush(): void {
+    this.isScheduled = false;
+    const { queue } = this;
+    const now = this.scheduler.now();
+    this.startTimeouts(now);
     const { gate, admission, releases } = this.options;
     const { resume } = this;
     const areCurrent = releases === undefined ? false : releases.areCurrent();
     if (areCurrent === undefined) return releases?.whenKnown?.(resume);
     const rule = areCurrent ? Rule.Message : Rule.Tree;
     if (gate?.admits(queue, now, resume) === false) return this.dropSettled();
-    const held = queue.findIndex(({ isHeld, isSettled }) => isHeld && !isSettled);
-    const end = Math.min(admission?.admitted(queue, resume) ?? queue.length, held === -1 ? queue.length : held);
+    const end = admission?.admitted(queue, resume) ?? queue.length;
     let taken = 0;
     while (taken < end && this.inFlight.size < OPERATIONS_IN_FLIGHT_MAX.value) taken = this.sendFrom(taken, end, rule);
     if (taken > 0) this.queue = queue.slice(taken);
@@ -248,7 +260,8 @@ export class Batcher implements Sender {
 
   private dropSettled(): void {
     this.queue = this.queue.filter((call) => !call.isSettled);
-    this.queuedBytes = this.queue.reduce((sum, call) => sum + call.bytes, 0);
+    for (const call of this.held) if (call.isSettled) this.held.delete(call);
+    this.queuedBytes = [...this.queue, ...this.held].reduce((sum, call) => sum + call.bytes, 0);
   }
 
   /** Abandons the queries that no caller waits for. Replicas may never agree on their answers. */
@@ -268,7 +281,8 @@ export class Batcher implements Sender {
   }
 
   private pending(): PendingCall[] {
-    return [...[...this.inFlight].flatMap(({ calls }) => calls), ...this.queue].filter((call) => !call.isSettled);
+    const sent = [...this.inFlight].flatMap(({ calls }) => calls);
+    return [...sent, ...this.queue, ...this.held].filter((call) => !call.isSettled);
   }
 
   private tooLarge(): Error {
