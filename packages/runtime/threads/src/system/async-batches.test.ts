@@ -56,7 +56,12 @@ async function setUp() {
     for (let n = 0; n < 1_000; n++) runner.tell.run(n);
     await runner.ask.ping();
   };
-  return { system, runner, time, reads, slow, flood, [Symbol.asyncDispose]: () => system[Symbol.asyncDispose]() };
+  const dispose = (): Promise<void> => {
+    // A disposal pauses between its checks for work, so it needs a clock that moves.
+    reads.mockImplementation(() => time.now++);
+    return system[Symbol.asyncDispose]();
+  };
+  return { system, runner, time, reads, slow, flood, [Symbol.asyncDispose]: dispose };
 }
 
 test('handles messages in order, in an empty async context, with one clock read per batch', async () => {
