@@ -105,7 +105,7 @@ export async function startVictim(createSystem: (options: object) => Promise<Sys
 }
 
 export class RawPeer {
-  /** The frames that the system has sent on the control lane. */
+  /** The frames that the system has sent. */
   readonly frames: Frame[] = [];
   /** The number of sessions that the system has begun or offered. */
   sessions = 0;
@@ -113,7 +113,8 @@ export class RawPeer {
   private readonly from = Buffer.from(ID);
   private epoch = 1;
   private peerEpoch = 0;
-  private reader: FrameReader | undefined = undefined;
+  /** By whether their lane is the control lane. */
+  private readonly readers = new Map<boolean, FrameReader>();
   private sent = 0;
   private received = 0;
   /** Whether to decode what the system sends. */
@@ -163,12 +164,12 @@ export class RawPeer {
       this.peerEpoch = epoch;
       this.sent = 0;
       this.received = 0;
-      this.reader = undefined;
+      this.readers.clear();
     }
     if (segment === undefined || sequence !== this.received + 1) return;
     this.received++;
-    if (!segment.isControl || !this.isReading) return;
-    const reader = (this.reader ??= new FrameReader(references));
+    if (!this.isReading) return;
+    const reader = this.readers.getOrInsertComputed(segment.isControl, () => new FrameReader(references));
     reader.add(segment.bytes, segment.isLast);
     while (reader.next()) this.frames.push({ ...reader.frame });
   }
