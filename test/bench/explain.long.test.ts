@@ -114,3 +114,15 @@ describe('troupe bench --profile', () => {
     }
   });
 });
+
+it('fails a benchmark in which no operation succeeds, although it tolerates the errors', async () => {
+  const { code, stdout } = await bench('rejected.ts', '--json', '--seconds', '0.1').catch((error) => error);
+  expect(code).toBe(1);
+  expect(JSON.parse(stdout)).toMatchObject({
+    ok: false,
+    operations: 0,
+    isChecked: false,
+    problem: 'No measured operation succeeded.',
+    firstFailure: 'RangeError: The queue is full.',
+  });
+});

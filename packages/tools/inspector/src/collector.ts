@@ -16,7 +16,7 @@ const POLL_LABELS: readonly unknown[] = [STATUS_POLL, 'list-problems'];
 export interface Capture extends SystemTrace {
   /** The number of events before the last `EVENTS_MAX`. */
   readonly omitted: number;
-  /** The nodes that overwrote events before they were read. */
+  /** The nodes with events that were overwritten before they were read, or were invalid. */
   readonly incomplete: readonly string[];
 }
 
@@ -103,7 +103,8 @@ export class Collector {
       this.#selected = new Set(this.#events.flatMap(({ message }) => message?.id ?? []));
   }
 
-  finish(): Capture {
+  /** @param damaged the nodes of which an invalid event was skipped */
+  finish(damaged: Iterable<string> = []): Capture {
     const delivered = new Set(this.#events.filter(isDelivery).map(({ message }) => message?.id));
     // If the receiver may have overwritten the delivery, the message would falsely look lost or in flight.
     const hasUnknownFate = ({ kind, node, peer = node, lamport, message }: TraceEvent): boolean =>
@@ -122,7 +123,7 @@ export class Collector {
       lives: [...this.#incarnations.values()],
       events: causalOrder(histories, true).map((event) => ({ ...event, at: (at = Math.max(at, event.at)) })),
       omitted: this.#omitted,
-      incomplete: [...this.#completeFrom.keys()],
+      incomplete: [...new Set([...this.#completeFrom.keys(), ...damaged])],
     };
   }
 

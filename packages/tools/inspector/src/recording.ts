@@ -47,7 +47,7 @@ export async function recordTrace(system: System, params: Params): Promise<Captu
     }
     delay = Math.max(INTERVAL, BACKOFF * busy);
   } while (begin < end);
-  const capture = collector.finish();
+  const capture = collector.finish(follower.damaged);
   await setImmediate();
   return capture;
 }

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type FollowedIncarnation, TraceFollower } from './trace-follower.ts';
-import { createTraceMemory } from './trace-memory.ts';
+import { createTraceMemory, HEAD_BYTES, slotBytes } from './trace-memory.ts';
 import { readTrace } from './trace-reader.ts';
 import { CODES, TraceWriter } from './trace-writer.ts';
 
@@ -59,4 +59,15 @@ it('merges the nodes as they were at the reading, and reports a crash once', () 
   expect(read(() => worker.send(4))).toEqual(['n1 send 1', 'main send 2', 'n1 send 3']);
   worker.ended = { reason: 'killed', at: 0, isCrash: true };
   expect([read(), read()]).toEqual([['n1 send 4', 'n1 crash 4'], []]);
+});
+
+it('skips an invalid slot, and names its node', () => {
+  const [main, worker] = [incarnation(0), incarnation(1)];
+  const follower = new TraceFollower(() => [main, worker]);
+  main.send(1);
+  worker.send(2, 0);
+  worker.send(3, 1);
+  new Uint8Array(worker.memory.bytes, HEAD_BYTES, slotBytes(worker.memory)).fill(0xff);
+  expect(Array.from(follower.read().events, ({ lamport }) => lamport)).toEqual([1, 3]);
+  expect([...follower.damaged]).toEqual(['n1']);
 });

@@ -25,6 +25,8 @@ interface Progress {
 }
 
 export class TraceFollower {
+  /** The nodes of which a reading has skipped an invalid event. */
+  readonly damaged: Set<string> = new Set();
   readonly #list: () => readonly FollowedIncarnation[];
   readonly #progress = new WeakMap<FollowedIncarnation, Progress>();
 
@@ -40,6 +42,7 @@ export class TraceFollower {
   read(): TraceUpdate {
     // The nodes keep running. Taking all positions before any copy makes the histories end at nearly the same time.
     const ends = this.#list().map((each) => [each, endOfTrace(each.memory)] as const);
+    const { damaged } = this;
     const readings = ends.map(([incarnation, end]) => {
       const { names, node: index, life, ended } = incarnation;
       const node = names[index] as string;
@@ -53,7 +56,10 @@ export class TraceFollower {
       progress.hasEnded = ended !== undefined;
       function* history(): Iterator<TraceEvent, undefined> {
         for (const event of events) {
-          if (event === undefined) continue;
+          if (event === undefined) {
+            damaged.add(node);
+            continue;
+          }
           progress.lamport = Math.max(progress.lamport, event.lamport);
           yield event;
         }
