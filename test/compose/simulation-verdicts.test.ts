@@ -142,7 +142,7 @@ describe('calls outside the workload', () => {
     expect(await reachedBy(harmless)).toContain('compact succeeds');
     const harmful = simulation(storeFor(last), REGISTER, { ...QUIET, operator: { add: (n) => -n } });
     expect(await violationOf(harmful, 5)).toContain(REGISTER.property);
-    for (const operator of [{ write: () => 1 }, { compact: 1 }, ['compact']])
+    for (const operator of [{ write: () => 1 }, { compact: 1 }, ['compact'], new Map([['compact', pass]])])
       expect(() => simulation(store(), REGISTER, { operator: operator as never })).toThrow('operator');
   });
 });
@@ -189,6 +189,48 @@ describe('the members of a simulation', () => {
     expect(await violationOf(simulated(5), 1)).toContain('counts only rise');
     expect(crashes).toEqual([5]);
     expect(explore(simulated(5)).undecided).toHaveProperty('counts only rise');
+  });
+
+  it('are reported if the condition of a script never holds for them', async () => {
+    const waiting = 'a world.when is still waiting when the faults end';
+    const reached = (holds: boolean) =>
+      reachedBy(simulation(outer, RAISING, { ...QUIET, script: (world) => world.when(() => holds, pass) }));
+    expect(await reached(false)).toContain(waiting);
+    expect(await reached(true)).not.toContain(waiting);
+  });
+
+  it('cannot be checked by the functions in a Map', () => {
+    for (const option of ['invariants', 'eventually'])
+      expect(() => simulation(outer, RAISING, { [option]: new Map([['never', () => false]]) })).toThrow(option);
+  });
+
+  it('are not blamed for a clock that stands still while the explorer fires timers', () => {
+    const explored = (sleeps: boolean, exploration: object) => {
+      const waiting = protocol({
+        volatile: () => ({ due: 0 }),
+        volatileWrites: { note: (memory, due: number) => void (memory.due = due) },
+        on: {
+          *raise({ local, now, sleep }) {
+            const due = now() + 100;
+            if (sleeps) yield* sleep(100);
+            yield* local.note(due);
+          },
+        },
+      });
+      const simulated = simulation(waiting, RAISING, {
+        invariants: { waits: (members) => members.every(({ volatile, now }) => (volatile?.due ?? 0) <= now) },
+      });
+      return explore({ ...simulated, exploration: { ...simulated.exploration, nodes: 1, ...exploration } });
+    };
+    const withClock = { timeouts: 2, clock: { step: 100, steps: 2 } };
+    expect(explored(true, { timeouts: 2 })).toMatchObject({
+      verdict: 'holds',
+      undecided: { waits: expect.stringContaining('reads now') },
+    });
+    const { verdict, undecided } = explored(true, withClock);
+    expect([verdict, undecided]).toEqual(['holds', {}]);
+    expect(explored(false, withClock).verdict).toBe('violated');
+    expect(explored(false, { timeouts: 0 }).verdict).toBe('violated');
   });
 
   it('have the clocks that their generators read', async () => {

@@ -1,6 +1,6 @@
 /** Converts the checks of members, and the conditions of a script, to those of nodes that the simulator takes. */
 import type { AnyShape } from '@troupe/protocol';
-import { copyValue } from '@troupe/protocol/internal';
+import { copyValue, isRecord } from '@troupe/protocol/internal';
 import type { ClientWorld, NodeView, Properties, View } from '@troupe/sim';
 import { isObject, mustBe } from '../core/handlers.ts';
 import type { NestedCore } from '../core/nested-cores.ts';
@@ -37,31 +37,35 @@ export function invariantsOf(
   return propertiesOf('invariants', nested, invariants, (invariant, members, view) => {
     const nodes = members.select(view.nodes);
     if (nodes.length === 0) return true;
-    if (view.cannotDecide !== undefined) return explored(invariant, nodes.map(members.memberOf), view.cannotDecide);
+    if (view.cannotDecide !== undefined) return explored(invariant, nodes.map(members.memberOf), view);
     return invariant(nodes.map((node) => withPrevious(node, members.memberOf(node))));
   });
 }
 
-/** The explorer reaches a state by many paths, so a state has no single predecessor. */
-function explored(
-  invariant: AnyInvariant,
-  members: readonly AnyMember[],
-  cannotDecide: (reason: string) => void,
-): boolean | string {
-  let isDecided = true;
+/** The explorer reaches a state by many paths, so a state has no single predecessor. Its clocks may also stand still. */
+function explored(invariant: AnyInvariant, members: readonly AnyMember[], view: AnyView): boolean | string {
+  let reason: string | undefined;
   const result = invariant(
     members.map((member) => ({
       ...member,
       get previous() {
-        isDecided = false;
+        reason = 'it reads previous, which only troupe sim has';
         return member;
+      },
+      get now() {
+        if (view.timersIgnoreClock) reason ??= 'it reads now, which stays 0 while timers fire; set exploration.clock';
+        return member.now;
       },
     })),
   );
-  if (isDecided) return result;
-  cannotDecide('it reads previous, which only troupe sim has');
+  if (reason === undefined) return result;
+  view.cannotDecide?.(reason);
   return true;
 }
+
+/** Returns whether an option is a plain object of functions. The entries of a Map would be ignored. */
+export const areNamedFunctions = (value: unknown): boolean =>
+  isObject(value) && isRecord(value) && Object.values(value).every((each) => typeof each === 'function');
 
 export function eventualPropertiesOf(
   nested: readonly NestedCore[],
@@ -91,8 +95,7 @@ function propertiesOf<Check>(
   checks: Named<Check>,
   evaluate: (check: Check, members: Members, view: AnyView) => boolean | string,
 ): Properties<AnyShape, unknown> {
-  const isValid = isObject(checks) && Object.values(checks).every((each) => typeof each === 'function');
-  mustBe(isValid, `${option} to be an object of named functions`, checks);
+  mustBe(areNamedFunctions(checks), `${option} to be an object of named functions`, checks);
   return Object.fromEntries(
     Object.entries(checks).map(([name, check]) => {
       const members = membersOf(option, nested);

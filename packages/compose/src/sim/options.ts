@@ -2,8 +2,8 @@
 import { mustHaveOnly, optionInvalid } from '@troupe/actors';
 import type { AnyShape, CoreShape, Ticks } from '@troupe/protocol';
 import { type ClientWorld, DURABILITY_FAULTS, type SomeFaults } from '@troupe/sim';
-import { has, isObject } from '../core/handlers.ts';
-import type { Invariant } from './member-properties.ts';
+import { has } from '../core/handlers.ts';
+import { areNamedFunctions, type Invariant } from './member-properties.ts';
 import type { SimulatedMember } from './members.ts';
 import type { OperatorCalls } from './operator.ts';
 import type { OwnState, VolatileState } from './own-states.ts';
@@ -96,7 +96,7 @@ export function settingsOf(options: WorkloadOptions, { isEventual, calls }: Work
   if (script !== undefined && typeof script !== 'function') throw optionInvalid('script', 'a function', script);
   if (liar !== undefined && typeof liar?.step !== 'function')
     throw optionInvalid('liar', 'the result of protocol', liar);
-  if (!isObject(operator) || !Object.values(operator).every((payloadOf) => typeof payloadOf === 'function'))
+  if (!areNamedFunctions(operator))
     throw optionInvalid('operator', 'an object with a function for each handler', operator);
   for (const handler of Object.keys(operator))
     if (has(calls, handler))

@@ -36,6 +36,8 @@ export interface View<S extends CoreShape, O> {
   readonly observed: O;
   /** @internal Only the explorer has it. A property calls it to be reported as not decided. */
   readonly cannotDecide?: (reason: string) => void;
+  /** @internal Set in an exploration in which timers fire although `now` stays 0. */
+  readonly timersIgnoreClock?: boolean;
 }
 
 /** An externally visible event, as reported to an `Observer`. */

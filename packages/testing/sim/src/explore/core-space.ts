@@ -407,9 +407,13 @@ export class CoreSpace<S extends CoreShape, O> implements StateSpace {
 
   #properties(given: Properties<S, O> = {}, leftOut: readonly string[] = []): ReadonlyMap<string, SpaceProperty> {
     const properties = new Map<string, SpaceProperty>();
+    const { clock, timeouts } = this.#exploration;
     for (const [name, holds] of Object.entries(given)) {
       if (leftOut.includes(name)) continue;
-      const extra = { cannotDecide: (reason: string): void => void this.#undecidable.set(name, reason) };
+      const extra = {
+        cannotDecide: (reason: string): void => void this.#undecidable.set(name, reason),
+        timersIgnoreClock: clock === undefined && timeouts !== 0,
+      };
       const property = this.#checked.property((state, pick) => {
         const view = pick === pickFirst ? this.#viewAt(state) : this.#variantAt(state, pick);
         return evaluateProperty(name, holds, Object.assign(view, extra));
