@@ -113,6 +113,40 @@ it('each handler must succeed after the faults, which an exploration does not re
   }
 });
 
+it('checks a long generator for determinism up to its end, and repeats none of its effects', async () => {
+  const verdict = (last: () => number) => {
+    const polling = protocol({
+      volatile: () => ({ notes: new Map<string, number>() }),
+      volatileWrites: { note: ({ notes }, id: string) => notes.set(id, (notes.get(id) ?? 0) + 1).get(id) },
+      on: {
+        *poll({ sleep, race, tell, self, id }) {
+          for (let polls = 0; polls < 35; polls++) yield* sleep(1);
+          yield* race([sleep(last()), sleep(1_000)]);
+          tell([self]).note(id);
+        },
+      },
+    });
+    const simulated = simulation(
+      polling,
+      { property: 'any', calls: { poll: () => undefined }, check: () => true },
+      {
+        ...QUIET,
+        nodes: 1,
+        clients: 1,
+        clientTimeouts: false,
+        invariants: {
+          once: (members) =>
+            members.every(({ volatile }) => new Set([1, ...(volatile?.notes.values() ?? [])]).size === 1),
+        },
+      },
+    );
+    return violationOf(simulated, 8);
+  };
+  let calls = 0;
+  expect(await verdict(() => 1)).toBeUndefined();
+  expect(await verdict(() => 1 + (calls++ % 5))).toContain('not deterministic');
+});
+
 describe('calls outside the workload', () => {
   const register = replicated({
     init: () => ({ value: null as unknown }),
@@ -201,7 +235,9 @@ describe('the members of a simulation', () => {
 
   it('cannot be checked by the functions in a Map', () => {
     for (const option of ['invariants', 'eventually'])
-      expect(() => simulation(outer, RAISING, { [option]: new Map([['never', () => false]]) })).toThrow(option);
+      expect(() => simulation(outer, RAISING, { [option]: new Map([['never', () => false]]) } as never)).toThrow(
+        option,
+      );
   });
 
   it('are not blamed for a clock that stands still while the explorer fires timers', () => {

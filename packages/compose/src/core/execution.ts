@@ -19,7 +19,7 @@ import type { Action, Cause, MemberState, Part, Program, Round, Step, Task, Wait
 
 /** Bounds a task's history, and ends a loop of calls that never leaves its member. */
 const ACTIONS_MAX = 10_000;
-/** A simulation replays a longer history only at multiples of this length, or a polling loop would take quadratic time. */
+/** A simulation replays a longer history only at multiples of this length and at its end, or a polling loop would be slow. */
 const REPLAY_EVERY = 31;
 const ENDLESS = `made more than ${ACTIONS_MAX} calls. Use a timer for endless work`;
 const IMPURE = 'used its context within until, where or same. Take the value before the wait, or pass { timeout }';
@@ -34,8 +34,12 @@ export function resume(step: Step, task: Task): Wait | HandlerReply {
   let execution = live.get(task);
   const { length } = task.history;
   const mayReplay = length < REPLAY_EVERY || length % REPLAY_EVERY === 0;
-  if (execution === undefined || (mayReplay && step.out.buggify('protocol: replay a generator')))
-    live.set(task, (execution = new Execution(step, task)));
+  const isForced = execution !== undefined && mayReplay && step.out.buggify('protocol: replay a generator');
+  if (execution === undefined || isForced) live.set(task, (execution = new Execution(step, task, isForced)));
+  const result = execution.resume(step);
+  if (mayReplay || !execution.isForced || !('value' in result)) return result;
+  // No replay has checked the actions since the last multiple.
+  live.set(task, (execution = new Execution(step, task)));
   return execution.resume(step);
 }
 
@@ -65,6 +69,8 @@ export function discard({ state: { tasks } }: Step, task: Task): void {
 class Execution implements Runner {
   step: Step;
   readonly task: Task;
+  /** Whether a simulation has forced this replay. */
+  readonly isForced: boolean;
   isInBranch = false;
   isTesting = false;
   /** By the position of a wait in the history. */
@@ -79,9 +85,10 @@ class Execution implements Runner {
   /** A mistake that ends the task, even if the generator catches it. */
   #mistake: TroupeError | undefined;
 
-  constructor(step: Step, task: Task) {
+  constructor(step: Step, task: Task, isForced = false) {
     this.step = step;
     this.task = task;
+    this.isForced = isForced;
   }
 
   resume(step: Step): Wait | HandlerReply {
