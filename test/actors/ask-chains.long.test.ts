@@ -207,11 +207,11 @@ onEveryHost('chains of asks', { askTimeout: 20_000 }, (stage) => {
       expect((error as { data: { path: string[] } }).data.path).toHaveLength(4);
     });
 
-    it('of a stopping actor and a child that asks it while stopping is rejected immediately', async () => {
+    it('is not reported for a child that asks its idle parent while both are stopping', async () => {
       const parent = await stage.system.spawn(Abandoning, stage.journal, { node: stage.there });
       await parent.ask.ask();
       await stage.system.stop(parent);
-      expect(await stage.lines(1)).toEqual(['TROUPE_ASK_CYCLE']);
+      expect(await stage.lines(1)).toEqual(['answered']);
     });
 
     it('is not reported for a chain of distinct actors', async () => {

@@ -1,12 +1,13 @@
 /** How the end of actors meets streams, start hooks, services, tasks, snapshots and other threads. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createSystem, defineActor } from 'troupe';
+import { createSystem, defineActor, spawnGroup } from 'troupe';
 import * as raft from 'troupe/raft';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
 import { delays, simulateActors } from '../simulate.ts';
 import { until } from '../until.ts';
+import { Leadership } from './cores/fixtures/stacks.ts';
 import { Clerk, counter } from './fixtures/clerk.ts';
 import { Hog } from './fixtures/hog.ts';
 import { Ledger, Part } from './fixtures/programs.ts';
@@ -194,3 +195,16 @@ it('a stop waits for a blocked thread only if that thread keeps tells back', asy
   expect(await whileBlocked(0, (stopped) => stopped)).toBe(0);
   expect(await whileBlocked(500, () => sleep(200))).toBe(500);
 });
+
+it.each(['a disposal', 'removeNode'])(
+  '%s takes no heartbeat between protocol cores for a lost tell',
+  async (ending) => {
+    for (let seed = 0; seed < 8; seed++)
+      await simulateActors({ seed, nodes: 3, faults: delays(20) }, async (system) => {
+        const members = { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } };
+        await spawnGroup(system, Leadership, { group: 'g', members, options: { periodTicks: 5 } });
+        await new Promise<void>((resolve) => system.kernel.timers.after(100 + seed, resolve));
+        await expect(ending === 'removeNode' ? system.removeNode('n1') : system.close()).resolves.toBeUndefined();
+      });
+  },
+);

@@ -174,7 +174,10 @@ describe('stopping an actor whose node is restarting', () => {
   it('is permanent if the stop itself crashed the node, so that the actor cannot crash it again', async () => {
     await using run = await running({ nodes: [{ name: 'n1', restarts: 2 }] });
     const avenger = await run.system.spawn(Avenger, undefined, { node: 'n1', restart: 'permanent' });
-    await run.system.stop(avenger);
+    await expect(run.system.stop(avenger)).rejects.toMatchObject({
+      code: 'TROUPE_MESSAGES_DISCARDED',
+      data: { node: 'n1' },
+    });
     expect(run.events.filter(({ type }) => type === 'node-down')).toHaveLength(1);
     expect(await settled(avenger.ask.get())).toBe('TROUPE_DEAD_REF');
   });
