@@ -247,7 +247,8 @@ describe.each([
       await world.sleep(1_000 + world.choose('kill', 3_000));
       world.kill('c', { powerLoss: true });
       await world.start('c');
-      for (const total of await settledTotals(world, 'abc')) expect(total).toBeCloseTo(sum, 6);
+      // The order of the additions changes the last digits of a sum, which can degrade health.
+      for (const total of await settledTotals(world, 'abc', 'isReady')) expect(total).toBeCloseTo(sum, 6);
     }
     await run(free, scenario, seed);
   });

@@ -637,7 +637,7 @@ describe('defineCore', () => {
   it('rejects a misspelled setting and a tick length that is not positive', () => {
     const core = { name: 'x', init: () => ({}), step: () => {} };
     expect(() => defineCore({ url: 'test:' }, 'x', core as never, { tickMiliseconds: 5 } as never)).toThrow(
-      "among tickMilliseconds, storage, machine, startsAlone, memberEnded, unheard, onStart, onStop, companion, got 'tickMiliseconds'",
+      "among tickMilliseconds, storage, machine, startsAlone, memberEnded, unheard, onStart, onStop, companion, withKeys, got 'tickMiliseconds'",
     );
     for (const tickMilliseconds of [0, Number.NaN, Number.POSITIVE_INFINITY, '5' as never]) {
       expect(() => defineCore({ url: 'test:' }, 'x', core as never, { tickMilliseconds })).toThrow(
