@@ -121,8 +121,8 @@ onEveryHost('links and monitors', {}, (stage) => {
       }
     });
 
-    it('stops both actors in order when one is told to stop, and aborts a waiting handler', async () => {
-      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 'infinity' });
+    it('stops both actors in order when one is told to stop, and aborts a waiting handler at the limit', async () => {
+      const worker = await stage.system.spawn(Worker, stage.journal, { node: stage.here, shutdown: 200 });
       const other = await relative();
       await other.ask.link(worker as never);
       const answer = worker.ask.waitForAbort();

@@ -1,4 +1,4 @@
-/** A tell after `room()` is accepted, each producer's order holds, and a stop interrupts the wait. */
+/** A tell after `room()` is accepted, each producer's order holds, and a stop that discards work interrupts the wait. */
 
 import * as fc from 'fast-check';
 import { createSystem, type System } from 'troupe';
@@ -50,11 +50,10 @@ async function runProducers(system: System, { producers, sink: options }: Progra
     const plan: Plan = { producer, rows, isAwaited, unchecked, stopAt };
     if (node === 'outside') return await produce(plan, sink, { kernel: system.kernel, sleep });
     const actor = await system.spawn(Producer, plan, { node });
-    // A stop interrupts the handler of an ask that has read its signal. It would let that of a tell finish.
     actor.ask.produce(sink, { timeout: 60_000 }).catch(() => {});
     if (!('after' in stop)) return;
     await sleep(20 + stop.after);
-    await system.stop(actor);
+    await system.stop(actor, { discard: true });
   };
   await Promise.all(producers.map(run));
   await sleep(2_000);

@@ -182,7 +182,7 @@ onEveryHost('supervision', { supervision: { intensity: 1_000 } }, (stage) => {
       const leaf = await supervisor.ask.start({ id: 'h', node: stage.there, options: { shutdown: 50 } });
       const lost = expect(leaf.ask.hang()).rejects.toMatchObject({ code: 'TROUPE_ASK_LOST' });
       await stage.lines(2);
-      await stage.system.stop(supervisor);
+      await stage.system.stop(supervisor, { discard: true });
       await lost;
       await stage.until(() => stage.events.some(({ type }) => type === 'revoked'));
     });
