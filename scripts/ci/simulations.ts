@@ -87,10 +87,11 @@ const SEEDS: Readonly<Record<string, number>> = {
   'test/web/simulation.ts': 6,
 };
 
-/** These shorten the search for a rare condition or an injected bug. */
+/** These shorten the search for a rare condition, an injected bug or a known mutation. */
 const FIRST_SEEDS: Readonly<Record<string, number>> = {
   pbft: 80,
   raft: 269,
+  'stack:dht': 273,
   'stack:entity': 244,
   'standalone:entity': 889,
 };
