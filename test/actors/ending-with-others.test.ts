@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createSystem, defineActor, spawnGroup } from 'troupe';
+import { ticks } from 'troupe/protocol';
 import * as raft from 'troupe/raft';
 import { testSystem } from 'troupe/testkit';
 import { describe, expect, it } from 'vitest';
@@ -202,7 +203,7 @@ it.each(['a disposal', 'removeNode'])(
     for (let seed = 0; seed < 8; seed++)
       await simulateActors({ seed, nodes: 3, faults: delays(20) }, async (system) => {
         const members = { n1: { node: 'n1' }, n2: { node: 'n2' }, n3: { node: 'n3' } };
-        await spawnGroup(system, Leadership, { group: 'g', members, options: { periodTicks: 5 } });
+        await spawnGroup(system, Leadership, { group: 'g', members, options: { periodTicks: ticks(5) } });
         await new Promise<void>((resolve) => system.kernel.timers.after(100 + seed, resolve));
         await expect(ending === 'removeNode' ? system.removeNode('n1') : system.close()).resolves.toBeUndefined();
       });
